@@ -90,7 +90,7 @@ extension RaftCore {
     reset(term: term)
     role = .leader
     leader = id
-    meetLeader()
+    if members.count > 1 { meetLeader() }
     // Anything in the log may be an unapplied membership change.
     pendingConfIndex = log.lastIndex
     appendToLog(kind: .normal, data: [])

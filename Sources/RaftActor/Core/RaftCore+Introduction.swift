@@ -11,27 +11,25 @@ import ApusBase
 extension RaftCore {
   /// The cluster has recorded that this member has run. It then has entries of a leader, which precede
   /// the next hard state in the WAL.
-  public mutating func published() { (isNew, hasMetLeader) = (false, false) }
-
-  /// Whether a crash would now leave a WAL that looks like that of an emptied founder
-  /// (`WALRecovered.isAtFounding`), so that the member must not announce itself yet.
-  var isSyncingFirstLeader: Bool {
-    hasMetLeader && !hasDurablyMetLeader && (term > durableTerm || vote == id)
+  public mutating func published() {
+    (isNew, hasMetLeader, isSyncingFirstLeader) = (false, false, false)
   }
 
-  /// Called when this member hears from a leader, or becomes one.
+  /// Called when this member hears from a leader, or becomes the leader of others.
   mutating func meetLeader() {
     guard isNew, configuration.introduction != nil else { return }
-    hasMetLeader = true
+    if !exchange(&hasMetLeader, with: true) {
+      // Otherwise the durable term and vote already pass the check (`WALRecovered.isAtFounding`), and
+      // a leader on a slow disk may need this member's responses at once.
+      isSyncingFirstLeader = term > durableTerm || vote == id
+    }
     guard role != .leader, let payload = takeIntroduction() else { return }
     send(Message(kind: .proposal, to: leader, entries: [Entry(term: 0, index: 0, data: payload)]))
   }
 
   /// Called before a leader counts its own sync.
   mutating func introduceAsLeader() {
-    guard isNew, members.count > 1, !isSyncingFirstLeader, let payload = takeIntroduction() else {
-      return
-    }
+    guard hasMetLeader, !isSyncingFirstLeader, let payload = takeIntroduction() else { return }
     appendToLog(kind: .normal, data: payload)
   }
 

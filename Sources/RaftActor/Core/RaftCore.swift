@@ -108,7 +108,6 @@ public struct RaftCore: Sendable {
   public internal(set) var durable: LogIndex
   var durableTerm: Term
   var durableVote: MemberID
-  var hasDurablyMetLeader: Bool
   /// For how long writes have been pending without any of them becoming durable.
   var stalledTicks = 0
   var overdue = OverdueIndex()
@@ -127,6 +126,8 @@ public struct RaftCore: Sendable {
   var isNew: Bool
   /// The last term in which this member has proposed its introduction.
   var introducedTerm: Term = 0
+  /// Whether it must not announce itself before `hasMetLeader` is durable.
+  var isSyncingFirstLeader = false
   var succession = Succession()
   /// The leader's request to take over the leadership, until this member can follow it.
   var takeover: (lastIndex: LogIndex, byOperator: Bool, ticksLeft: Int)?
@@ -187,7 +188,7 @@ public struct RaftCore: Sendable {
     self.configuration = configuration
     self.generator = generator
     isNew = configuration.isNew
-    (hasMetLeader, hasDurablyMetLeader) = (hardState.hasMetLeader, hardState.hasMetLeader)
+    hasMetLeader = hardState.hasMetLeader
     term = hardState.term
     vote = hardState.vote
     log = RaftLog(baseIndex: snapshot.index, baseTerm: snapshot.term)
@@ -261,9 +262,8 @@ public struct RaftCore: Sendable {
     precondition(last <= log.lastIndex, "durable beyond the log")
     durable = last
     stalledTicks = 0
-    (durableTerm, durableVote, hasDurablyMetLeader) = (
-      newest.term, newest.vote, newest.hasMetLeader
-    )
+    (durableTerm, durableVote) = (newest.term, newest.vote)
+    if newest.hasMetLeader { isSyncingFirstLeader = false }
     if role == .candidate && newest.term == term && newest.vote == id {
       countVote(from: id, granted: true)
     }

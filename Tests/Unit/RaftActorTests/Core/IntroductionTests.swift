@@ -51,6 +51,30 @@ import Testing
     #expect(take(&core)?.sendNow.map(\.kind) == [.heartbeatResponse])
   }
 
+  @Test func responsesDoNotOvertakeItWhenAnEarlierSyncMakesTheTermDurable() throws {
+    var core = newMember()
+    core.step(Message(kind: .vote, to: 1, from: 2, term: 2, logTerm: 1, index: 1))
+    let vote = try #require(take(&core))
+    core.step(heartbeat(from: 2, term: 2))
+    #expect(take(&core)?.sendAfterSync.map(\.kind) == [.proposal, .heartbeatResponse])
+    core.persisted(vote.sequence)
+    core.step(heartbeat(from: 2, term: 2))
+    #expect(take(&core)?.sendNow == [])
+  }
+
+  @Test(arguments: [false, true])
+  func aLeaderAppendsNoProposalOfItsOwnBeforeItsFirstSync(isSynced: Bool) throws {
+    var core = newMember()
+    core.campaign()
+    core.persisted(try #require(take(&core)).sequence)
+    core.step(Message(kind: .voteResponse, to: 1, from: 2, term: 2))
+    let first = try #require(take(&core))
+    if isSynced { core.persisted(first.sequence) }
+    var proposer = Proposer(ticksMax: 10)
+    proposer.propose([1], [[8]], to: &core, nil)
+    #expect(take(&core)?.entries.map(\.data) == (isSynced ? [[7], [8]] : nil))
+  }
+
   @Test func aLeaderAppendsItOnceItsFirstEntryIsDurable() throws {
     var core = newMember()
     core.becomeCandidate(isTransfer: false)
