@@ -90,7 +90,6 @@ extension RaftCore {
     reset(term: term)
     role = .leader
     leader = id
-    if members.count > 1 { meetLeader() }
     // Anything in the log may be an unapplied membership change.
     pendingConfIndex = log.lastIndex
     appendToLog(kind: .normal, data: [])

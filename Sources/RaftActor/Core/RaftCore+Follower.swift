@@ -15,7 +15,7 @@ extension RaftCore {
     leader = message.from
     if succession.isLeaderGone { succession = Succession() }
     if message.rejectHint & extensions != 0 { extendedTerm = term }
-    meetLeader()
+    introduceToLeader()
     switch message.kind {
     case .append: onAppend(message)
     case .heartbeat: onHeartbeat(message)

@@ -15,21 +15,21 @@ extension RaftCore {
     (isNew, hasMetLeader, isSyncingFirstLeader) = (false, false, false)
   }
 
-  /// Called when this member hears from a leader, or becomes the leader of others.
-  mutating func meetLeader() {
-    guard isNew, configuration.introduction != nil else { return }
+  /// Called before a follower responds to its leader.
+  mutating func introduceToLeader() {
+    guard isNew, let payload = takeIntroduction() else { return }
     if !exchange(&hasMetLeader, with: true) {
-      // Otherwise the durable term and vote already pass the check (`WALRecovered.isAtFounding`), and
-      // a leader on a slow disk may need this member's responses at once.
+      // A leader on a slow disk needs responses at once. So they wait only if the WAL would still look
+      // like that of an emptied founder (`WALRecovered.isAtFounding`).
       isSyncingFirstLeader = term > durableTerm || vote == id
     }
-    guard role != .leader, let payload = takeIntroduction() else { return }
     send(Message(kind: .proposal, to: leader, entries: [Entry(term: 0, index: 0, data: payload)]))
   }
 
-  /// Called before a leader counts its own sync.
+  /// Called before a leader counts its own sync. Its first entry does the work of the mark.
   mutating func introduceAsLeader() {
-    guard hasMetLeader, !isSyncingFirstLeader, let payload = takeIntroduction() else { return }
+    guard isNew, members.count > 1, log.term(at: durable) == term, let payload = takeIntroduction()
+    else { return }
     appendToLog(kind: .normal, data: payload)
   }
 

@@ -126,7 +126,7 @@ public struct RaftCore: Sendable {
   var isNew: Bool
   /// The last term in which this member has proposed its introduction.
   var introducedTerm: Term = 0
-  /// Whether it must not announce itself before `hasMetLeader` is durable.
+  /// Whether its announcements, and the responses behind them, wait until `hasMetLeader` is durable.
   var isSyncingFirstLeader = false
   var succession = Succession()
   /// The leader's request to take over the leadership, until this member can follow it.
@@ -438,16 +438,13 @@ public struct RaftCore: Sendable {
       sendAfterSync(message)
     case .voteResponse where !message.reject:
       sendAfterSync(message)
-    case .proposal where isSyncingFirstLeader, .heartbeatResponse where isSyncingFirstLeader:
-      // A founder's introduction waits, and its responses must not overtake it.
-      sendAfterSync(message)
     case .preVote:
       outNow.append(message)
     case .preVoteResponse where !message.reject:
       // It carries the candidate's term, and depends on no durable state.
       outNow.append(message)
     default:
-      if message.term > durableTerm {
+      if message.term > durableTerm || isSyncingFirstLeader {
         sendAfterSync(message)
       } else {
         outNow.append(message)

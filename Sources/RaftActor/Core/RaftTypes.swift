@@ -29,8 +29,8 @@ public struct HardState: Equatable, Sendable {
   /// The candidate voted for in `term`; 0 = none.
   public var vote: MemberID
   public var commit: LogIndex
-  /// Set from a founder's first leader until it is published. Its peers may then list it as started,
-  /// although its log looks as if it had never run.
+  /// Set from the time that a founder first follows a leader until it is published. Its peers may then
+  /// list it as started, although its log looks as if it had never run.
   public var hasMetLeader: Bool
 
   public init(term: Term = 0, vote: MemberID = 0, commit: LogIndex = 0, hasMetLeader: Bool = false)

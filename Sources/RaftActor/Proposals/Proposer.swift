@@ -93,9 +93,7 @@ struct Proposer {
 
   /// The core is `inout` only so that it is not copied.
   private func canSend(_ core: inout RaftCore) -> Bool {
-    guard reaches(core.leader), !isInDoubt(term: core.term), !core.isSyncingFirstLeader else {
-      return false
-    }
+    guard reaches(core.leader), !isInDoubt(term: core.term) else { return false }
     return core.role != .leader || core.transferee == 0 && core.memberSlot(core.id) != nil
   }
 

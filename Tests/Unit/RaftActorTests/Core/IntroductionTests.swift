@@ -62,17 +62,26 @@ import Testing
     #expect(take(&core)?.sendNow == [])
   }
 
-  @Test(arguments: [false, true])
-  func aLeaderAppendsNoProposalOfItsOwnBeforeItsFirstSync(isSynced: Bool) throws {
+  /// Its regular announcement must not fall behind the writes that its followers forward.
+  @Test func aLeaderAppendsItsOwnProposalsDuringItsFirstSync() throws {
     var core = newMember()
     core.campaign()
     core.persisted(try #require(take(&core)).sequence)
     core.step(Message(kind: .voteResponse, to: 1, from: 2, term: 2))
-    let first = try #require(take(&core))
-    if isSynced { core.persisted(first.sequence) }
     var proposer = Proposer(ticksMax: 10)
     proposer.propose([1], [[8]], to: &core, nil)
-    #expect(take(&core)?.entries.map(\.data) == (isSynced ? [[7], [8]] : nil))
+    #expect(take(&core)?.entries.map(\.data) == [[], [8]])
+  }
+
+  @Test func aFollowersRegularAnnouncementWaitsForTheMarkToo() throws {
+    var core = newMember(HardState(term: 2, vote: 1))
+    core.step(heartbeat(from: 2, term: 2))
+    _ = take(&core)
+    var proposer = Proposer(ticksMax: 10)
+    proposer.propose([1], [[8]], to: &core, nil)
+    let effects = try #require(take(&core))
+    #expect(effects.sendNow.isEmpty)
+    #expect(effects.sendAfterSync.map(\.kind) == [.numberedProposal])
   }
 
   @Test func aLeaderAppendsItOnceItsFirstEntryIsDurable() throws {
@@ -82,7 +91,6 @@ import Testing
     core.step(Message(kind: .voteResponse, to: 1, from: 2, term: 2))
     let first = try #require(take(&core))
     #expect(first.entries.map(\.data) == [[]])
-    #expect(core.isSyncingFirstLeader)
     core.persisted(first.sequence)
     #expect(take(&core)?.entries.map(\.data) == [[7]])
   }
