@@ -62,7 +62,7 @@ import Testing
     #expect(take(&core)?.sendNow == [])
   }
 
-  /// Its regular announcement must not fall behind the writes that its followers forward.
+  /// Otherwise its regular announcement would fall behind the writes that its followers forward.
   @Test func aLeaderAppendsItsOwnProposalsDuringItsFirstSync() throws {
     var core = newMember()
     core.campaign()
