@@ -15,7 +15,7 @@ struct AddCommand: ParsableCommand {
       Examples:
 
         launcher add m4
-        launcher add m4 --client-url http://127.0.0.1:42379 --peer-url http://127.0.0.1:42380
+        launcher add m4 --client-url http://127.0.0.1:14379 --peer-url http://127.0.0.1:14380
         launcher add m4 --learner       # do not promote it
         launcher add m4 --user root:secret
       """)

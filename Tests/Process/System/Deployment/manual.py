@@ -17,6 +17,9 @@ LINK = re.compile(r"\]\(([^)\s]+)\)")
 # A path from the root of the repository, in backticks.
 QUOTED_PATH = re.compile(r"`((?:Sources|Tests|scripts|packaging|docs)/[\w./+-]+)[` ]")
 PAGE_IN_SOURCE = re.compile(r"(?<![\w/])docs/[\w/-]+\.md(?:#[\w-]+)?")
+URL_PORT = re.compile(r"https?://[^/\s,]+:(\d+)")
+# By default, Linux gives these ports to outgoing connections (ip_local_port_range in ip(7)), so a server may find them taken.
+EPHEMERAL_PORTS = range(32768, 61000)
 
 
 @dataclasses.dataclass
@@ -121,6 +124,9 @@ def faults_of_page(root, page):
             yield f"{block.place}: a block that may fail needs an output block"
         if re.search(r"[^>]> */etc/default/", block.text):
             yield f"{block.place}: this erases the member's other settings; append with >>"
+        for port in URL_PORT.findall(block.text):
+            if int(port) in EPHEMERAL_PORTS:
+                yield f"{block.place}: an outgoing connection may hold port {port}; choose one below {EPHEMERAL_PORTS.start}"
     for variable in sorted(unstated_variables(page)):
         yield f"{page}: the page does not say what to set {variable} to"
 

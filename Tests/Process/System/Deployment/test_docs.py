@@ -110,6 +110,7 @@ def test_a_wrong_page_fails(markdown, hosts, tmp_path):
     ("```sh\nif true; then\n```", "syntax error"),
     ("   ```sh\n   cat <<END\n   END\n   ```", "here-document"),
     ("```sh\necho A=1 > /etc/default/apus\n```", "erases"),
+    ("```sh\napus --listen-peer-urls http://127.0.0.1:32380,http://127.0.0.1:42380\n```", "may hold port 42380"),
     ("Set `NAME`.\n```sh\nport=1; echo $NAME $IP $port\n```", "what to set IP to"),
 ])
 def test_the_link_checker(markdown, fault, tmp_path):
