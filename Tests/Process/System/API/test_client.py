@@ -7,7 +7,7 @@ import textwrap
 import time
 
 import pytest
-from kit import BUILD, ROOT, Cluster
+from kit import BUILD, ROOT, Cluster, until
 from kit.certificates import Authority
 
 PAGES = ROOT / "Sources" / "EtcdClient" / "EtcdClient.docc"
@@ -131,20 +131,34 @@ def test_closed_clients_leave_no_stacks(apus):
     assert int(run("churn", apus)) < 200
 
 
-@pytest.mark.parametrize("kind", ["apus", "etcd35"])
+def wait_for_writes(cluster, count):
+    """A fixed time would not do, because a write that is forwarded to a dead leader waits for the request timeout."""
+    def revision():
+        return max(status["header"]["revision"] if (status := member.status()) else 0 for member in cluster.members)
+
+    goal = until(revision) + count
+    until(lambda: revision() >= goal, 60, f"revision {goal}")
+
+
+@pytest.mark.parametrize("kind", ["apus", "etcd34", "etcd35"])
 def test_watch_and_lease_outlive_members(kind):
-    """No change is missed or comes twice, and no lease is lost, while each member is killed in turn."""
+    """No change is missed or comes twice, and no lease is lost, while each member goes down in turn."""
     with Cluster((kind,) * 3) as cluster:
         program = subprocess.Popen([EXAMPLES, "endurance", ",".join(m.client_url for m in cluster.members)],
                                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         try:
             assert program.stdout.readline() == "begun\n"
             for member in cluster.members:
-                time.sleep(1)
-                member.kill()
+                wait_for_writes(cluster, 30)
+                if kind == "etcd35":
+                    # etcd 3.5.1 can lose an entry if it is killed (etcd-io/etcd#13766). Its revisions then lag behind those
+                    # of its peers, so a watch that resumes there misses a change.
+                    member.stop(60)
+                else:
+                    member.kill()
                 time.sleep(2)
                 member.start().wait_ready()
-            time.sleep(1)
+            wait_for_writes(cluster, 30)
             output, errors = program.communicate("stop\n", timeout=60)
         finally:
             program.kill()
