@@ -111,6 +111,10 @@ class Member:
 
     def kill(self):
         if self.process and self.process.poll() is None:
+            if self.started_as == "etcd35" and self.cluster.members == [self]:
+                # Alone, etcd 3.5.1 acknowledges a write before it is in the WAL (etcd-io/etcd#14370). A linearizable
+                # read waits for that WAL write, even if it is then refused for lack of a login.
+                self.cluster.ctl("get", "any")
             self.process.kill()
             self.process.wait()
 
