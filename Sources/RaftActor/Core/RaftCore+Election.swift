@@ -93,6 +93,7 @@ extension RaftCore {
     // Anything in the log may be an unapplied membership change.
     pendingConfIndex = log.lastIndex
     appendToLog(kind: .normal, data: [])
+    introduceAsLeaderIfDurable()
   }
 
   /// What every change of term or role does.
@@ -115,6 +116,7 @@ extension RaftCore {
     pendingConfIndex = 0
     succession = Succession()
     proposalNumbers.removeAll()
+    heldProposals.removeAll()
     outSnapshotWanted.removeAll(keepingCapacity: true)
     drawElectionTimeout()
     for slot in members.indices {

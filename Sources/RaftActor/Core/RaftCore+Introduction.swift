@@ -26,11 +26,24 @@ extension RaftCore {
     send(Message(kind: .proposal, to: leader, entries: [Entry(term: 0, index: 0, data: payload)]))
   }
 
-  /// Called before a leader counts its own sync. Its first entry does the work of the mark.
+  /// Whether this leader holds back forwarded proposals, so that no write precedes its introduction.
+  /// Its followers serve no clients until their announcements pass, so only those accumulate.
+  var owesIntroduction: Bool {
+    isNew && role == .leader && members.count > 1 && introducedTerm != term
+      && configuration.introduction != nil
+  }
+
+  /// A durable entry of any leader does the work of the mark.
+  mutating func introduceAsLeaderIfDurable() {
+    if owesIntroduction, log.term(at: durable) ?? 0 > Term.founding { introduceAsLeader() }
+  }
+
+  /// The leader's first own proposal also ends the wait. That is normally its regular announcement,
+  /// which lists it anyway, and which comes after a few seconds even if its disk hangs.
   mutating func introduceAsLeader() {
-    guard isNew, members.count > 1, log.term(at: durable) == term, let payload = takeIntroduction()
-    else { return }
+    guard owesIntroduction, let payload = takeIntroduction() else { return }
     appendToLog(kind: .normal, data: payload)
+    for proposal in exchange(&heldProposals, with: []) { step(proposal) }
   }
 
   private mutating func takeIntroduction() -> Bytes? {

@@ -126,6 +126,8 @@ public struct RaftCore: Sendable {
   var isNew: Bool
   /// The last term in which this member has proposed its introduction.
   var introducedTerm: Term = 0
+  /// See ``owesIntroduction``.
+  var heldProposals: [Message] = []
   /// Whether its announcements, and the responses behind them, wait until `hasMetLeader` is durable.
   var isSyncingFirstLeader = false
   var succession = Succession()
@@ -269,7 +271,7 @@ public struct RaftCore: Sendable {
     }
     if let own = memberSlot(id) { _ = members[own].acknowledge(durable) }
     guard role == .leader else { return }
-    introduceAsLeader()
+    introduceAsLeaderIfDurable()
     advanceCommit()
   }
 

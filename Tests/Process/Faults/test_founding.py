@@ -136,6 +136,27 @@ def test_a_founder_is_listed_with_its_first_write_beside_a_hung_peer(flags):
         assert "has already been bootstrapped" in new.log_since_start()
 
 
+@pytest.mark.parametrize("delay", [2000, 60_000], ids=["slow disk", "hung disk"])
+def test_a_first_leader_is_listed_before_the_first_write_beside_a_hung_peer(delay):
+    """Its regular announcement waits for the paused peer's version. Followers that run etcd announce themselves at once."""
+    with FaultCluster(5, shimmed=True, kinds=("apus", "apus", "etcd35", "etcd35", "etcd35")) as cluster:
+        leader, hung, *followers = cluster.members
+        empty(*cluster.members)
+        for member in cluster.members[1:]:
+            member.flags = PASSIVE
+        leader.start().wait_log("starting local member")
+        leader.disk(("sync", "/wal/", "delay", 2000, -1))
+        hung.start().wait_log("starting local member")
+        hung.pause()
+        for member in followers:
+            member.start()
+        until(leader.disk_hits, 60, "the sync of the vote")
+        leader.disk(("sync", "/wal/", "delay", delay, -1))
+        followers[0].wait_ready()
+        Client(protos.load(), followers[0].endpoint).put(b"k", b"v", timeout=30)
+        assert is_listed(leader, by=followers[0])
+
+
 @pytest.mark.parametrize("candidate", ["the founder that met it", "the other founder"])
 def test_a_member_from_before_a_new_founding_does_not_hold_up_the_first_election(candidate):
     with FaultCluster(3) as cluster:

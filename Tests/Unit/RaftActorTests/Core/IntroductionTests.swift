@@ -4,14 +4,29 @@ import Testing
 @testable import RaftActor
 
 @Suite struct IntroductionTests {
-  private func newMember(_ state: HardState = HardState(term: Term.founding)) -> RaftCore {
-    makeCore(1, members: [1, 2, 3], hardState: state, entries: log(1)) {
+  private func newMember(
+    _ state: HardState = HardState(term: Term.founding), entries: [Entry] = log(1)
+  ) -> RaftCore {
+    makeCore(1, members: [1, 2, 3], hardState: state, entries: entries) {
       ($0.session, $0.isNew, $0.introduction, $0.preVote) = (1, true, [7], false)
     }
   }
 
   private func heartbeat(from leader: MemberID, term: Term) -> Message {
     Message(kind: .heartbeat, to: 1, from: leader, term: term, rejectHint: 1)
+  }
+
+  /// Each follower forwards its own ID, in one of the two kinds of proposal.
+  private func electAndForward(_ core: inout RaftCore) throws {
+    core.campaign()
+    core.persisted(try #require(take(&core)).sequence)
+    core.step(Message(kind: .voteResponse, to: 1, from: 2, term: core.term))
+    for (follower, kind): (UInt8, Message.Kind) in [(2, .proposal), (3, .numberedProposal)] {
+      core.step(
+        Message(
+          kind: kind, to: 1, from: MemberID(follower), term: core.term, index: 1,
+          entries: [Entry(term: 0, index: 0, data: [follower])]))
+    }
   }
 
   @Test func itWaitsForTheSyncOfTheTermAndPrecedesTheFirstResponseToEachLeader() throws {
@@ -62,17 +77,6 @@ import Testing
     #expect(take(&core)?.sendNow == [])
   }
 
-  /// Otherwise its regular announcement would fall behind the writes that its followers forward.
-  @Test func aLeaderAppendsItsOwnProposalsDuringItsFirstSync() throws {
-    var core = newMember()
-    core.campaign()
-    core.persisted(try #require(take(&core)).sequence)
-    core.step(Message(kind: .voteResponse, to: 1, from: 2, term: 2))
-    var proposer = Proposer(ticksMax: 10)
-    proposer.propose([1], [[8]], to: &core, nil)
-    #expect(take(&core)?.entries.map(\.data) == [[], [8]])
-  }
-
   @Test func aFollowersRegularAnnouncementWaitsForTheMarkToo() throws {
     var core = newMember(HardState(term: 2, vote: 1))
     core.step(heartbeat(from: 2, term: 2))
@@ -84,15 +88,33 @@ import Testing
     #expect(effects.sendAfterSync.map(\.kind) == [.numberedProposal])
   }
 
-  @Test func aLeaderAppendsItOnceItsFirstEntryIsDurable() throws {
+  @Test func aLeaderAppendsItAheadOfForwardedProposalsOnceItsFirstEntryIsDurable() throws {
     var core = newMember()
-    core.becomeCandidate(isTransfer: false)
-    core.persisted(try #require(take(&core)).sequence)
-    core.step(Message(kind: .voteResponse, to: 1, from: 2, term: 2))
+    try electAndForward(&core)
     let first = try #require(take(&core))
     #expect(first.entries.map(\.data) == [[]])
     core.persisted(first.sequence)
-    #expect(take(&core)?.entries.map(\.data) == [[7]])
+    #expect(take(&core)?.entries.map(\.data) == [[7], [2], [3]])
+  }
+
+  @Test func aLeadersOwnProposalEndsTheWaitDuringItsFirstSync() throws {
+    var core = newMember()
+    try electAndForward(&core)
+    #expect(core.propose([[8]]) == .appended(first: 6, last: 6))
+    #expect(take(&core)?.entries.map(\.data) == [[], [7], [2], [3], [8]])
+  }
+
+  @Test func aLeaderWithAnEntryOfAnEarlierLeaderDoesNotWait() throws {
+    var core = newMember(HardState(term: 2), entries: log(1, 2))
+    try electAndForward(&core)
+    #expect(take(&core)?.entries.map(\.data) == [[], [7], [2], [3]])
+  }
+
+  @Test func heldProposalsEndWithTheTerm() throws {
+    var core = newMember()
+    try electAndForward(&core)
+    core.step(heartbeat(from: 2, term: 3))
+    #expect(core.heldProposals.isEmpty)
   }
 
   @Test(arguments: [(.heartbeat, true), (.vote, false)] as [(Message.Kind, Bool)])
