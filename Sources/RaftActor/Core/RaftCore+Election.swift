@@ -116,7 +116,6 @@ extension RaftCore {
     pendingConfIndex = 0
     succession = Succession()
     proposalNumbers.removeAll()
-    replicationLimit = .max
     outSnapshotWanted.removeAll(keepingCapacity: true)
     drawElectionTimeout()
     for slot in members.indices {

@@ -1,4 +1,4 @@
-import ApusBase
+public import ApusBase
 
 // Peers refuse an emptied founder only if the cluster has recorded that it has run. So a new founder
 // proposes that record ahead of its responses to each leader, and the first writes that it acknowledges
@@ -9,6 +9,17 @@ import ApusBase
 // emptied one.
 
 extension RaftCore {
+  /// The two payloads with which a founder can introduce itself.
+  public struct Introduction: Sendable {
+    let plain: Bytes
+    /// Does not get the founder refused if its WAL holds only its vote for itself.
+    let provisional: Bytes
+
+    public init(plain: Bytes, provisional: Bytes) {
+      (self.plain, self.provisional) = (plain, provisional)
+    }
+  }
+
   /// The cluster has recorded that this member has run. It then has entries of a leader, which precede
   /// the next hard state in the WAL.
   public mutating func published() {
@@ -17,7 +28,7 @@ extension RaftCore {
 
   /// Called before a follower responds to its leader.
   mutating func introduceToLeader() {
-    guard isNew, let payload = takeIntroduction() else { return }
+    guard isNew, let payload = takeIntroduction()?.plain else { return }
     if !exchange(&hasMetLeader, with: true) {
       // A leader on a slow disk needs responses at once. So they wait only if the WAL would still look
       // like that of an emptied founder (`WALRecovered.isAtFounding`).
@@ -28,15 +39,15 @@ extension RaftCore {
 
   /// Called after a leader has appended its first entry, so that no write precedes its introduction.
   ///
-  /// While the WAL still looks like an emptied founder's, a crash would get this member refused if it
-  /// were listed. So it sets the ``replicationLimit``, unless an entry of some leader is durable.
+  /// The followers can commit that entry before it is durable here. Unless an entry of some leader is,
+  /// a crash then leaves a WAL like that of an emptied founder that has campaigned.
   mutating func introduceAsLeader() {
-    guard isNew, members.count > 1, let payload = takeIntroduction() else { return }
-    if log.term(at: durable) ?? 0 <= Term.founding { replicationLimit = log.lastIndex }
-    appendToLog(kind: .normal, data: payload)
+    guard isNew, members.count > 1, let introduction = takeIntroduction() else { return }
+    let isFirst = log.term(at: durable) ?? 0 <= Term.founding
+    appendToLog(kind: .normal, data: isFirst ? introduction.provisional : introduction.plain)
   }
 
-  private mutating func takeIntroduction() -> Bytes? {
+  private mutating func takeIntroduction() -> Introduction? {
     exchange(&introducedTerm, with: term) == term ? nil : configuration.introduction
   }
 }

@@ -10,7 +10,6 @@ extension RaftCore {
     guard role == .leader else {
       return forward(payloads.map { Entry(term: 0, index: 0, data: $0) })
     }
-    replicationLimit = .max
     let bytes = payloads.reduce(0) { $0 + $1.count + RaftLog.entryOverhead }
     if let reason = refusal(bytes: bytes) { return .dropped(reason) }
     let first = log.lastIndex + 1

@@ -82,8 +82,7 @@ extension RaftCore {
     // in-flight array a copy-on-write.
     let next = members[slot].next
     let isThrottled = members[slot].state == .replicate && members[slot].inflight.isFull
-    let last = min(log.lastIndex, replicationLimit)
-    let hasNews = next <= last && !isThrottled
+    let hasNews = next <= log.lastIndex && !isThrottled
     let isAwaited =
       announcesCommit || members[slot].isObserved
       || (announcesToForwarders && members[slot].forwards)
@@ -92,8 +91,7 @@ extension RaftCore {
     guard let previousTerm = log.term(at: next - 1) else { return catchUp(slot) }
     // A throttled follower gets an empty append: its answer releases the window even if everything
     // in flight was lost.
-    let entries =
-      hasNews ? log.entries(from: next, through: last, maxBytes: configuration.maxMessageBytes) : []
+    let entries = hasNews ? log.entries(from: next, maxBytes: configuration.maxMessageBytes) : []
     sendAppend(entries, previousTerm: previousTerm, to: slot)
   }
 

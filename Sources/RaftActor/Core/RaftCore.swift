@@ -52,7 +52,7 @@ public struct RaftCore: Sendable {
     /// Whether the cluster has yet to record that this member has run. See ``RaftCore/published()``.
     public var isNew = false
     /// The entry that records this, if a new member is to propose it to each leader at once.
-    public var introduction: Bytes?
+    public var introduction: Introduction?
 
     public init(
       id: MemberID, electionTicks: Int = 10, heartbeatTicks: Int = 1,
@@ -126,12 +126,6 @@ public struct RaftCore: Sendable {
   var isNew: Bool
   /// The last term in which this member has proposed its introduction.
   var introducedTerm: Term = 0
-  /// A first leader sends no later entry until this one is durable. See ``introduceAsLeader()``.
-  ///
-  /// Its own ``propose(_:)`` also ends the wait. That is normally its regular announcement, which lists
-  /// it anyway, and which comes after a few seconds even if its disk hangs. A leader transfer does not
-  /// end it, because a member that stops on a hung disk would then be refused at its next start.
-  var replicationLimit = LogIndex.max
   /// Whether its announcements, and the responses behind them, wait until `hasMetLeader` is durable.
   var isSyncingFirstLeader = false
   var succession = Succession()
@@ -275,7 +269,6 @@ public struct RaftCore: Sendable {
     }
     if let own = memberSlot(id) { _ = members[own].acknowledge(durable) }
     guard role == .leader else { return }
-    if durable >= replicationLimit { replicationLimit = .max }
     advanceCommit()
   }
 

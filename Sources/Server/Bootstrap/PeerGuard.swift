@@ -276,8 +276,11 @@ package actor PeerGuard: ProtocolActor, KinSource {
   }
 
   /// Once a founder has introduced itself to a leader, being listed says nothing about an earlier run.
+  /// Nor does a provisional listing, if this WAL may be the one with which the founder was elected.
   private func showsEarlierRun(_ peer: PeerState) -> Bool {
-    !hasHadLeader && !start.hasMetLeader && peer.hasSeenRun(of: host.owner.nodeID)
+    let id = host.owner.nodeID
+    guard !hasHadLeader, !start.hasMetLeader, peer.hasSeenRun(of: id) else { return false }
+    return !(start.hasCampaigned && peer.members.contains { $0.id == id && $0.isProvisional })
   }
 
   private func leaveIfOutvoted(by peer: MemberID) throws {

@@ -1,5 +1,6 @@
 """A founder that was emptied after it has acknowledged a write is refused under its old ID. Real founders are not held up."""
 
+import contextlib
 import errno
 import shutil
 import time
@@ -35,11 +36,11 @@ def leader_and_follower(cluster, pair):
     return leader, next(member for member in pair if member is not leader)
 
 
-def is_listed(member, by):
+def listed_urls(member, by):
     api = protos.load()
     with open_channel(by.endpoint) as channel:
         members = api.grpc.ClusterStub(channel).MemberList(api.rpc.MemberListRequest(), timeout=10).members
-    return any(other.name == member.name and other.clientURLs for other in members)
+    return [url for other in members if other.name == member.name for url in other.clientURLs]
 
 
 def vote_alone(member):
@@ -97,7 +98,7 @@ def test_an_intact_founder_that_is_listed_before_its_first_snapshot_is_admitted(
         late.disk(("write", "/snap/", "delay", 60_000, -1))
         late.start()
         until(late.disk_hits, 30, "the snapshot")
-        until(lambda: is_listed(late, by=others[0]), 30, "the founder's client URLs")
+        until(lambda: listed_urls(late, by=others[0]), 30, "the founder's client URLs")
         for member in cluster.members:
             member.kill()
         late.flags = []
@@ -148,9 +149,10 @@ def test_a_founder_is_listed_with_its_first_write_beside_a_hung_peer(flags):
         assert "has already been bootstrapped" in new.log_since_start()
 
 
-@pytest.mark.parametrize("delay", [2000, 60_000], ids=["slow disk", "hung disk"])
-def test_a_first_leader_is_listed_before_the_first_write_beside_a_hung_peer(delay):
-    """Its regular announcement waits for the paused peer's version. Followers that run etcd announce themselves at once."""
+@contextlib.contextmanager
+def first_leader_beside_a_hung_peer(fault):
+    """Its regular announcement waits for the paused peer's version. Followers that run etcd announce themselves at once.
+    The fault of its disk begins after its vote."""
     with FaultCluster(5, shimmed=True, kinds=("apus", "apus", "etcd35", "etcd35", "etcd35")) as cluster:
         leader, hung, *followers = cluster.members
         empty(*cluster.members)
@@ -158,15 +160,41 @@ def test_a_first_leader_is_listed_before_the_first_write_beside_a_hung_peer(dela
             member.flags = PASSIVE
         leader.start().wait_log("starting local member")
         leader.disk(("sync", "/wal/", "delay", 2000, -1))
-        hung.start().wait_log("starting local member")
+        hung.start()
+        leader.wait_log("peer became active")  # The leader does not wait for a peer that has never connected.
         hung.pause()
         for member in followers:
             member.start()
         until(leader.disk_hits, 60, "the sync of the vote")
-        leader.disk(("sync", "/wal/", "delay", delay, -1))
+        leader.disk(fault)
         followers[0].wait_ready()
+        yield leader, followers
+
+
+@pytest.mark.parametrize("delay", [2000, 60_000], ids=["slow disk", "hung disk"])
+def test_a_first_leader_is_listed_before_the_first_write_beside_a_hung_peer(delay):
+    with first_leader_beside_a_hung_peer(("sync", "/wal/", "delay", delay, -1)) as (leader, followers):
         Client(protos.load(), followers[0].endpoint).put(b"k", b"v", timeout=30)
-        assert is_listed(leader, by=followers[0])
+        assert listed_urls(leader, by=followers[0])
+
+
+@pytest.mark.parametrize("is_emptied", [False, True], ids=["intact", "emptied"])
+def test_a_provisional_listing_refuses_a_first_leader_only_if_it_was_emptied(is_emptied):
+    with first_leader_beside_a_hung_peer(("write", ".wal", "delay", 60_000, -1)) as (leader, followers):
+        leader.kill()
+        url = f"http://{leader.endpoint}"
+        assert listed_urls(leader, by=followers[0]) == [url, url]
+        leader.disk()
+        if is_emptied:
+            shutil.rmtree(leader.data)
+            assert leader.start().process.wait(30) == 1
+            assert "has already been bootstrapped" in leader.log_since_start()
+        else:
+            for member in followers:
+                member.stop()
+                member.flags = []
+            start_together([leader, *followers])
+            assert listed_urls(leader, by=leader) == [url]
 
 
 @pytest.mark.parametrize("candidate", ["the founder that met it", "the other founder"])

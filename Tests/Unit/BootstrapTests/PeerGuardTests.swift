@@ -250,6 +250,16 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
       hasLeader: false, origin: origin, stops: stops)
   }
 
+  @Test(arguments: [(1, 2, false), (1, 1, true), (0, 2, true)] as [(MemberID, Int, Bool)])
+  func onlyAFounderThatMayHaveLedMayBeListedProvisionally(vote: MemberID, urls: Int, stops: Bool) {
+    let empty = KeyValueHash(hash: 0, revision: 1, compactRevision: 0)
+    scene.founding = FoundingData(hash: empty, hasLeases: false, fingerprint: 7)
+    (scene.originOfPeers, scene.hardState.vote) = (7, vote)
+    scene.listedByPeers[0].clientURLs = Array(repeating: "http://m1:2379", count: urls)
+    scene.meet(2, own)
+    #expect(scene.hasStopped == stops)
+  }
+
   @Test func twoOlderCopiesElectNobodyWhileTheCompleteMemberResponds() {
     let request = Message(kind: .preVote, to: 1, from: 2, term: 3, logTerm: 2, index: 10)
     scene.meet(2, own)

@@ -42,6 +42,8 @@ package struct StartingPoint: Sendable {
   let isUnlisted: Bool
   /// See ``HardState/hasMetLeader``.
   let hasMetLeader: Bool
+  /// Whether its last vote was for itself, so that it may have led and lost its first entries.
+  let hasCampaigned: Bool
 
   /// - Parameter told: the members of the running cluster that this one joins, if it does.
   package init(
@@ -61,6 +63,7 @@ package struct StartingPoint: Sendable {
     needsIntroduction = current[id: member]?.clientURLs.isEmpty == true
     isUnlisted = membership[id: member]?.clientURLs.isEmpty ?? true
     hasMetLeader = hardState.hasMetLeader
+    hasCampaigned = hardState.vote == member
   }
 }
 

@@ -35,6 +35,24 @@ extension PublishedMember {
       id: id, name: configuration.name,
       clientURLs: configuration.advertiseClientURLs.map(\.description))
   }
+
+  fileprivate var introduction: Bytes? {
+    let request = EncodedAnnouncement(.member(nil), by: self)
+    // Nobody waits for the result, so any request ID will do that no other request has.
+    return request.legacy?.entry(id: ~id, repeating: request.kind, request.payload)
+  }
+
+  /// Repeats a client URL, which a configuration never does. The mark must be readable at an etcd
+  /// peer, and etcd keeps only a name and the URLs, as they are (`UpdateAttributes` in
+  /// membership/cluster.go). The regular announcement replaces it.
+  fileprivate var provisional: Self {
+    Self(id: id, name: name, clientURLs: clientURLs + clientURLs.suffix(1))
+  }
+}
+
+extension MemberRecord {
+  /// Whether it is listed only by its provisional introduction as a first leader.
+  var isProvisional: Bool { Set(clientURLs).count < clientURLs.count }
 }
 
 extension StartingPoint {
@@ -48,9 +66,10 @@ extension StartingPoint {
   ) {
     raft.isNew = isUnlisted
     guard needsIntroduction else { return }
-    let request = EncodedAnnouncement(.member(nil), by: PublishedMember(peers.local, configuration))
-    // Nobody waits for the result, so any request ID will do that no other request has.
-    raft.introduction = request.legacy?.entry(
-      id: ~peers.local, repeating: request.kind, request.payload)
+    let own = PublishedMember(peers.local, configuration)
+    guard let plain = own.introduction, let provisional = own.provisional.introduction else {
+      return
+    }
+    raft.introduction = .init(plain: plain, provisional: provisional)
   }
 }

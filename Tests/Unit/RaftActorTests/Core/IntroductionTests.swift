@@ -8,7 +8,8 @@ import Testing
     _ state: HardState = HardState(term: Term.founding), entries: [Entry] = log(1)
   ) -> RaftCore {
     makeCore(1, members: [1, 2, 3], hardState: state, entries: entries) {
-      ($0.session, $0.isNew, $0.introduction, $0.preVote) = (1, true, [7], false)
+      ($0.session, $0.isNew, $0.preVote) = (1, true, false)
+      $0.introduction = .init(plain: [7], provisional: [6])
     }
   }
 
@@ -28,14 +29,6 @@ import Testing
           entries: [Entry(term: 0, index: 0, data: [follower])]))
     }
     return try #require(take(&core))
-  }
-
-  /// Member 2 has acknowledged the first entry, which the leader is still syncing.
-  private func waitingLeader() throws -> RaftCore {
-    var core = newMember()
-    _ = try electAndForward(&core)
-    core.step(Message(kind: .appendResponse, to: 1, from: 2, term: 2, index: 2))
-    return core
   }
 
   /// The payloads of the entries that go to member 2.
@@ -102,43 +95,19 @@ import Testing
     #expect(effects.sendAfterSync.map(\.kind) == [.numberedProposal])
   }
 
-  @Test func aLeaderWritesItAheadOfForwardedProposalsAndSendsThemAfterItsFirstSync() throws {
+  @Test func aFirstLeaderSendsTheProvisionalFormAtOnceAheadOfForwardedProposals() throws {
     var core = newMember()
-    let first = try electAndForward(&core)
-    #expect(first.entries.map(\.data) == [[], [7], [2], [3]])
-    #expect(replicated(first) == [[]])
-    core.step(Message(kind: .heartbeatResponse, to: 1, from: 2, term: 2))
-    #expect(replicated(take(&core)) == [[]])
-    core.step(Message(kind: .appendResponse, to: 1, from: 2, term: 2, index: 2))
-    #expect(replicated(take(&core)) == [])
-    core.persisted(first.sequence)
-    #expect(replicated(take(&core)) == [[7], [2], [3]])
+    #expect(replicated(try electAndForward(&core)) == [[], [6], [2], [3]])
   }
 
-  @Test func aLeadersOwnProposalEndsTheWaitDuringItsFirstSync() throws {
-    var core = try waitingLeader()
-    #expect(core.propose([[8]]) == .appended(first: 6, last: 6))
-    #expect(replicated(take(&core)) == [[7], [2], [3], [8]])
-  }
-
-  @Test func aLeaderTransferWaitsForTheFirstSync() throws {
-    var core = try waitingLeader()
-    let first = core.sequence
-    core.transferLeader(to: 2)
-    #expect(replicated(take(&core)) == [])
-    core.persisted(first)
-    #expect(replicated(take(&core)) == [[7], [2], [3]])
-    core.step(Message(kind: .appendResponse, to: 1, from: 2, term: 2, index: 5))
-    #expect(take(&core)?.sendNow.contains { $0.kind == .timeoutNow } == true)
-  }
-
-  @Test func aLeaderWithAnEntryOfAnEarlierLeaderDoesNotWait() throws {
+  @Test func aLeaderWithAnEntryOfAnEarlierLeaderSendsThePlainForm() throws {
     var core = newMember(HardState(term: 2), entries: log(1, 2))
     #expect(replicated(try electAndForward(&core)) == [[], [7], [2], [3]])
   }
 
-  @Test func theWaitEndsWithTheTerm() throws {
-    var core = try waitingLeader()
+  @Test func aFirstLeaderThatIsElectedAgainSendsThePlainForm() throws {
+    var core = newMember()
+    _ = try electAndForward(&core)
     core.step(Message(kind: .appendResponse, to: 1, from: 2, term: 3))
     #expect(replicated(try electAndForward(&core)) == [[], [7], [2], [3]])
   }
