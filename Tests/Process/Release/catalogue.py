@@ -115,8 +115,10 @@ def faults(seed: int) -> Iterator[Part]:
         else:
             name, options = scenario, ""
         command = f'scripts/faults {scenario}{options} --seconds {seconds} --profile --seed {seed} --keep "$APUS_LOGS"'
+        # On shared cores, five members recover too slowly between power cuts for the run to prove anything.
+        weight = ALONE if (scenario, members) == ("power-cut-all", 5) else 1
         # Starting, healing and checking take about 10 s.
-        yield check(f"faults.{name}", command, (seconds + 10) / 60)
+        yield check(f"faults.{name}", command, (seconds + 10) / 60, weight)
 
 
 def instrumented(seed: int) -> Iterator[Part]:
