@@ -42,8 +42,8 @@ extension PublishedMember {
     return request.legacy?.entry(id: ~id, repeating: request.kind, request.payload)
   }
 
-  /// Repeats a client URL, which a configuration never does. The mark must be readable at an etcd
-  /// peer, and etcd keeps only a name and the URLs, as they are (`UpdateAttributes` in
+  /// Repeats a client URL, which a configuration of Apus never does. The mark must be readable at an
+  /// etcd peer, and etcd keeps only a name and the URLs, as they are (`UpdateAttributes` in
   /// membership/cluster.go). The regular announcement replaces it.
   fileprivate var provisional: Self {
     Self(id: id, name: name, clientURLs: clientURLs + clientURLs.suffix(1))
