@@ -5,8 +5,8 @@ public import ApusBase
 // are committed together with it. An ordinary proposal would come too late, especially after a change
 // of leader.
 //
-// Until it has an entry of a leader, only ``HardState/hasMetLeader`` tells such a founder from an
-// emptied one.
+// Until it has an entry of a leader, its log looks like an emptied founder's. A follower is then
+// admitted by ``HardState/hasMetLeader``, and a first leader by its vote and a provisional listing.
 
 extension RaftCore {
   /// The two payloads with which a founder can introduce itself.
