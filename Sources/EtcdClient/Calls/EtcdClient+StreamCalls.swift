@@ -75,12 +75,11 @@ extension EtcdClient {
 
   /// Streams a database image: chunks, then a last one with the SHA-256 of all before it.
   ///
-  /// - Parameter timeout: of the whole stream; `standard` means none here.
+  /// - Parameter timeout: of the whole stream.
   package func snapshot(
     endpoint: Endpoint? = nil, timeout: CallOptions.Timeout = .never
   ) throws(EtcdClientError) -> ResponseStream<Etcdserverpb_SnapshotResponse> {
-    let timeout = timeout == .standard ? .never : timeout
-    return try download(
+    try download(
       .snapshot, Etcdserverpb_SnapshotRequest(), CallOptions(timeout: timeout, endpoint: endpoint))
   }
 

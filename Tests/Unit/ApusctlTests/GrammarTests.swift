@@ -257,7 +257,8 @@ private func flagFault(_ words: String...) -> String? {
     let value = try compare(#"val( "a\x00b") != `x"y` trailing words"#)
     #expect(value.key == Data([97, 0, 98]) && value.value == Data(#"x"y"#.utf8))
     #expect(value.result == .notEqual)
-    #expect(try compare(#"lease("k") = "12""#).lease == 12)
+    let leases = ["12": 0x12, "A": 10, "-1": -1, "ffffffffffffffff": -1, "\(Int64.max)": Int64.max]
+    for (text, id) in leases { #expect(try compare(#"lease("k") = "\#(text)""#).lease == id) }
     #expect(try compare(#"c("k") < "+7""#).createRevision == 7)
     #expect(try compare(#"ver("k") = "1""#).target == .version)
   }

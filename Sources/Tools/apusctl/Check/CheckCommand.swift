@@ -72,7 +72,7 @@ enum CheckCommand {
     request.limit = 1
     let range = request
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.range(range, CallOptions(timeout: .never))
+      try await session.client.range(range)
     }
     guard response.kvs.isEmpty else {
       throw CommandFailure(

@@ -87,7 +87,7 @@ enum LeaseCommand {
       var request = Etcdserverpb_LeaseTimeToLiveRequest()
       request.id = id
       request.keys = showsKeys
-      return try await session.client.leaseTimeToLive(request, CallOptions(timeout: .never))
+      return try await session.client.leaseTimeToLive(request)
     }
     try session.show(
       simple: { $0.timeToLive(response, showsKeys: showsKeys) },
@@ -100,7 +100,7 @@ enum LeaseCommand {
     let session = try await call.connect()
     let response = try await reporting(code: CommandFailure.Code.badConnection) {
       () async throws(EtcdClientError) in
-      try await session.client.leaseLeases(CallOptions(timeout: .never))
+      try await session.client.leaseLeases()
     }
     try session.show(
       simple: { $0.leases(response) }, json: { JSONPrinter.leases(response) },
@@ -115,8 +115,7 @@ enum LeaseCommand {
     if call.flags.bool("once") {
       let response = try await reporting(code: CommandFailure.Code.badConnection) {
         () async throws(EtcdClientError) in
-        try await session.client.leaseKeepAliveOnce(
-          id: id, CallOptions(timeout: .never, isPersistent: true))
+        try await session.client.leaseKeepAliveOnce(id: id, CallOptions(isPersistent: true))
       }
       return try show(response, session)
     }

@@ -48,7 +48,7 @@ enum RoleCommand {
     let name = try name(call, "add")
     let session = try await call.connect()
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.roleAdd(name, .patient)
+      try await session.client.roleAdd(name)
     }
     try session.show("Role \(name) created", response.header, response)
   }
@@ -58,7 +58,7 @@ enum RoleCommand {
     let name = try name(call, "delete")
     let session = try await call.connect()
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.roleDelete(name, .patient)
+      try await session.client.roleDelete(name)
     }
     try session.show("Role \(name) deleted", response.header, response)
   }
@@ -68,7 +68,7 @@ enum RoleCommand {
     let name = try name(call, "get")
     let session = try await call.connect()
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.roleGet(name, .patient)
+      try await session.client.roleGet(name)
     }
     try show(session, name, response)
   }
@@ -80,7 +80,7 @@ enum RoleCommand {
     }
     let session = try await call.connect()
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.roleList(.patient)
+      try await session.client.roleList()
     }
     try session.show(
       simple: { $0.names(response.roles) }, json: { JSONPrinter.roles(response) },
@@ -108,7 +108,7 @@ enum RoleCommand {
     let wanted = request
     let session = try await call.connect()
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.roleGrantPermission(wanted, .patient)
+      try await session.client.roleGrantPermission(wanted)
     }
     try session.show("Role \(wanted.name) updated", response.header, response)
   }
@@ -125,7 +125,7 @@ enum RoleCommand {
     let wanted = request
     let session = try await call.connect()
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.roleRevokePermission(wanted, .patient)
+      try await session.client.roleRevokePermission(wanted)
     }
     try session.show(
       simple: { $0.permissionRevoked(wanted) },

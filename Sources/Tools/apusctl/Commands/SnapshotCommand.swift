@@ -69,11 +69,9 @@ enum SnapshotCommand {
   private static func receive(
     into descriptor: Int32, _ session: Session
   ) async throws(CommandFailure) -> String {
-    let timeout: CallOptions.Timeout =
-      session.hasExplicitTimeout ? .after(session.commandTimeout) : .never
     let code = CommandFailure.Code.interrupted
     let stream = try await reporting(code: code) { () async throws(EtcdClientError) in
-      try session.client.snapshot(endpoint: session.endpoints[0], timeout: timeout)
+      try session.client.snapshot(endpoint: session.endpoints[0], timeout: session.longTimeout)
     }
     var version = ""
     var size = 0

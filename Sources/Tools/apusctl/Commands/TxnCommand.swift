@@ -20,7 +20,7 @@ enum TxnCommand {
         get state
 
       Comparisons: ver|version, c|create, m|mod, val|value, lease with =, !=, <, >.
-      A lease is given as "lease grant" prints it, or in decimal.
+      A lease ID is hexadecimal. It is read as decimal if only that lease exists.
       Requests: get, put and del with the flags of these commands.
       """,
     group: .keyValue,
@@ -47,34 +47,30 @@ enum TxnCommand {
       request.failure.append(try await operation(line, call.console))
     }
     let session = try await call.connect()
+    // An ID is hexadecimal, as in etcdctl, but scripts also take decimal ones from `-w json`.
     for (index, compare) in request.compare.enumerated() where compare.target == .lease {
-      guard let printed = TxnGrammar.printedLease(in: comparisons[index]), printed != compare.lease
+      guard let decimal = TxnGrammar.decimalLease(in: comparisons[index]), decimal != compare.lease,
+        try await !exists(compare.lease, session), try await exists(decimal, session)
       else { continue }
-      request.compare[index].lease = try await intendedLease(compare.lease, or: printed, session)
+      request.compare[index].lease = decimal
     }
     let transaction = request
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.txn(transaction, CallOptions(timeout: .never))
+      try await session.client.txn(transaction)
     }
     try session.show(
       simple: { $0.txn(response) }, json: { JSONPrinter.txn(response) },
       fields: { $0.txn(response) }, protobuf: response)
   }
 
-  /// Sixteen decimal digits can also be an ID as `lease grant` prints it. They mean that ID if only
-  /// its lease exists. If neither lease exists, no key has either, so the choice does not matter.
-  private static func intendedLease(
-    _ decimal: Int64, or printed: Int64, _ session: Session
-  ) async throws(CommandFailure) -> Int64 {
-    for id in [decimal, printed] {
-      let response = try await reporting { () async throws(EtcdClientError) in
-        var request = Etcdserverpb_LeaseTimeToLiveRequest()
-        request.id = id
-        return try await session.client.leaseTimeToLive(request, CallOptions(timeout: .never))
-      }
-      if response.grantedTtl > 0 { return id }
+  private static func exists(_ lease: Int64, _ session: Session) async throws(CommandFailure)
+    -> Bool
+  {
+    try await reporting { () async throws(EtcdClientError) in
+      var request = Etcdserverpb_LeaseTimeToLiveRequest()
+      request.id = lease
+      return try await session.client.leaseTimeToLive(request).grantedTtl > 0
     }
-    return decimal
   }
 
   /// The lines up to an empty one, without blanks at their ends.

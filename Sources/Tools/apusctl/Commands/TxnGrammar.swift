@@ -91,24 +91,21 @@ enum TxnGrammar {
       compare.value = Data(value)
     case "lease":
       compare.target = .lease
-      do { compare.lease = try number() } catch {
-        guard let id = lease(printedAs: value) else { throw error }
-        compare.lease = id
-      }
+      compare.lease = if let id = hexadecimalLease(value) { id } else { try number() }
     default: throw invalid("malformed comparison: \(line) (unknown target \(target))")
     }
   }
 
-  /// The value of a comparison, read as the 16 hexadecimal digits that `lease grant` prints.
-  static func printedLease(in line: [UInt8]) -> Int64? {
-    lease(printedAs: Scanned(line.drop { $0 != UInt8(ascii: "(") }.dropFirst()).value)
+  /// The value of a comparison, read as a decimal ID.
+  static func decimalLease(in line: [UInt8]) -> Int64? {
+    let value = Scanned(line.drop { $0 != UInt8(ascii: "(") }.dropFirst()).value
+    return Int64(String(decoding: value, as: UTF8.self))
   }
 
-  private static func lease(printedAs value: [UInt8]) -> Int64? {
+  /// A negative ID has a sign in etcdctl, and is printed as its two's complement by apusctl.
+  private static func hexadecimalLease(_ value: [UInt8]) -> Int64? {
     let text = String(decoding: value, as: UTF8.self)
-    guard let bits = UInt64(text, radix: 16) else { return nil }
-    let id = Int64(bitPattern: bits)
-    return Shown.lease(id) == text ? id : nil
+    return Int64(text, radix: 16) ?? UInt64(text, radix: 16).map(Int64.init(bitPattern:))
   }
 
   // MARK: Operations

@@ -57,7 +57,7 @@ enum UserCommand {
     let wanted = request
     let session = try await call.connect()
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.userAdd(wanted, .patient)
+      try await session.client.userAdd(wanted)
     }
     try session.show("User \(wanted.name) created", response.header, response)
   }
@@ -101,7 +101,7 @@ enum UserCommand {
     let name = call.positionals[0]
     let session = try await call.connect()
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.userDelete(name, .patient)
+      try await session.client.userDelete(name)
     }
     try session.show("User \(name) deleted", response.header, response)
   }
@@ -117,7 +117,7 @@ enum UserCommand {
     let wanted = request
     let session = try await call.connect()
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.userChangePassword(wanted, .patient)
+      try await session.client.userChangePassword(wanted)
     }
     try session.show("Password updated", response.header, response)
   }
@@ -130,7 +130,7 @@ enum UserCommand {
     let (user, role) = (call.positionals[0], call.positionals[1])
     let session = try await call.connect()
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.userGrantRole(user: user, role: role, .patient)
+      try await session.client.userGrantRole(user: user, role: role)
     }
     try session.show("Role \(role) is granted to user \(user)", response.header, response)
   }
@@ -143,7 +143,7 @@ enum UserCommand {
     let (user, role) = (call.positionals[0], call.positionals[1])
     let session = try await call.connect()
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.userRevokeRole(user: user, role: role, .patient)
+      try await session.client.userRevokeRole(user: user, role: role)
     }
     try session.show("Role \(role) is revoked from user \(user)", response.header, response)
   }
@@ -158,7 +158,7 @@ enum UserCommand {
     let name = call.positionals[0]
     let session = try await call.connect()
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.userGet(name, .patient)
+      try await session.client.userGet(name)
     }
     guard call.flags.bool("detail") else {
       return try session.show(
@@ -170,7 +170,7 @@ enum UserCommand {
     for role in response.roles {
       call.console.print("")
       let details = try await reporting { () async throws(EtcdClientError) in
-        try await session.client.roleGet(role, .patient)
+        try await session.client.roleGet(role)
       }
       try RoleCommand.show(session, role, details)
     }
@@ -183,7 +183,7 @@ enum UserCommand {
     }
     let session = try await call.connect()
     let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.userList(.patient)
+      try await session.client.userList()
     }
     try session.show(
       simple: { $0.names(response.users) }, json: { JSONPrinter.users(response) }, fields: nil,

@@ -7,11 +7,6 @@ import EtcdClient
 import FoundationEssentials
 import SwiftProtobuf
 
-extension CallOptions {
-  /// As in etcdctl, commands about users and roles wait for as long as it takes.
-  static let patient = CallOptions(timeout: .never)
-}
-
 extension Session {
   /// What a change prints: a sentence, or the header.
   func show(

@@ -150,7 +150,6 @@ struct FieldsPrinter: OperationPrinter {
     id("Leader", response.leader)
     field("IsLearner", response.isLearner)
     field("RaftIndex", response.raftIndex)
-    field("RaftTerm", response.raftTerm)
     field("RaftAppliedIndex", response.raftAppliedIndex)
     field("Errors", "[" + response.errors.joined(separator: " ") + "]")
     quoted("Endpoint", row.endpoint.utf8)

@@ -37,9 +37,18 @@ def test_comparing_a_lease_in_either_base(api, cluster, lease):
             api.grpc.LeaseStub(channel).LeaseGrant(api.rpc.LeaseGrantRequest(ID=lease, TTL=600), timeout=30)
     printed = f"{lease:016x}" if lease else ctl(cluster, "lease", "grant", "600", "--print-id-only")
     ctl(cluster, "put", "leased", "value", "--lease", printed)
-    for text in (printed, int(printed, 16), f"{int(printed, 16):016}"):
+    for text in (printed, printed.lstrip("0").upper(), int(printed, 16), f"{int(printed, 16):016}"):
         assert ctl(cluster, "txn", stdin=f'lease("leased") = "{text}"\n\n\n\n') == "SUCCESS"
         assert ctl(cluster, "txn", stdin=f'lease("missing") = "{text}"\n\n\n\n') == "FAILURE"
+
+
+def test_a_lease_that_exists_in_both_bases_is_the_hexadecimal_one(api, cluster):
+    with open_channel(cluster.members[0].endpoint) as channel:
+        for lease in (0x70, 70):
+            api.grpc.LeaseStub(channel).LeaseGrant(api.rpc.LeaseGrantRequest(ID=lease, TTL=600), timeout=30)
+    for lease, outcome in ((0x70, "SUCCESS"), (70, "FAILURE")):
+        ctl(cluster, "put", "leased", "value", f"--lease={lease:x}")
+        assert ctl(cluster, "txn", stdin='lease("leased") = "70"\n\n\n\n') == outcome
 
 
 def test_choosing_a_member_by_name(cluster):

@@ -31,6 +31,7 @@ EXPLAINED = [
     ("endpoint hashkv -w table", "ours", r"(?m)\|[^|]*\|$", r"|", "3.6 has a column for the revision"),
     ("-w fields endpoint", "ours",
      r'"(StorageVersion|DBSizeInUse|DBSizeQuota|Downgrade\w+|HashRevision)" : .*\n', "", "3.6 has more fields"),
+    ("-w fields endpoint status", "stock", r'("RaftIndex" : \d+\n)"RaftTerm" : \d+\n', r"\1", "3.7 prints the term once"),
     ("-w json endpoint", "ours", r',"(storageVersion|dbSizeQuota|hash_revision|downgradeInfo)":("[^"]*"|\d+|{})', "",
      "3.6 has more fields"),
     ("-w fields mem", "stock", r'"Revision" : 0\n', "", "3.6 leaves a revision of 0 out"),
