@@ -111,7 +111,9 @@ extension PeerTransportTests {
         #expect(peers[0].news.received.isEmpty)
         #expect(peers[0].news.writersAttached == 2)
         #expect(peers[0].news.active == [2: true])
-        #expect(peers[1].receivedBytes(from: 1) > 0)
+        // Both ends count the messages without HTTP's framing.
+        let received = peers[1].receivedBytes(from: 1)
+        #expect(received > 0 && received <= peers[0].sentBytes(to: 2))
       }
     }
 

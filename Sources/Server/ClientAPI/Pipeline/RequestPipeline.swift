@@ -18,6 +18,9 @@ final class RequestPipeline {
   let audit: AuditSettings?
   let tracer: Tracer?
   var txnDecoder = TxnDecoder()
+  /// The bytes of this iteration's messages, which spares each of them an atomic addition.
+  // Exclusivity checks are off, because every request uses this. It is changed in one step.
+  @exclusivity(unchecked) var receivedBytes = 0
 
   let admission: AdmissionController
   let member: MemberView
@@ -76,6 +79,10 @@ final class RequestPipeline {
     writes.flush()
     reads.flush()
     store.flush()
+    if receivedBytes > 0 {
+      member.metrics.network.clientReceivedBytes.increment(by: UInt64(receivedBytes))
+      receivedBytes = 0
+    }
   }
 
   /// One heartbeat interval has passed.

@@ -5,8 +5,11 @@ public import ApusObservability
 extension Call {
   func countStart() { counters.started.increment() }
 
+  /// Like etcd's codec (v3rpc/codec.go), this and ``countSent(bytes:messages:)`` count the protobuf
+  /// encoding of messages, without framing or compression.
   func countReceived(bytes: Int) {
     requestBytes += bytes
+    pipeline.receivedBytes &+= bytes
     counters.messagesReceived.increment()
   }
 

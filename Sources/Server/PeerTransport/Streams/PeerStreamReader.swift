@@ -147,7 +147,6 @@ final class PeerStreamReader {
     } catch {
       if failure == nil { failure = "\(error)" }
     }
-    if isStreaming { peer.metrics.receivedBytes.increment(by: UInt64(bytes.count)) }
     if let failure { lost(failure) }
   }
 
@@ -186,6 +185,8 @@ final class PeerStreamReader {
   }
 
   private func decode(_ bytes: UnsafeRawBufferPointer) {
+    // Without HTTP's framing, as the sender counts them.
+    peer.metrics.receivedBytes.increment(by: UInt64(bytes.count))
     do throws(WireError) {
       switch kind {
       case .message: try messages.feed(bytes) { peer.didReceive($0) }

@@ -456,9 +456,9 @@ public struct NetworkMetrics: Sendable {
     let both = ["Local", "Remote"]
     let transfer = Histogram.exponential(0.1, 2, 10)
     clientReceivedBytes = registry.counter(
-      p + "client_grpc_received_bytes_total", "Bytes received from gRPC clients.")
+      p + "client_grpc_received_bytes_total", "Protobuf bytes of requests from clients.")
     clientSentBytes = registry.counter(
-      p + "client_grpc_sent_bytes_total", "Bytes sent to gRPC clients.")
+      p + "client_grpc_sent_bytes_total", "Protobuf bytes of responses to clients.")
     serverStreamFailures = registry.counters(
       p + "server_stream_failures_total", "Client streams that failed.", labels: ["Type", "API"])
     activePeers = registry.gauges(

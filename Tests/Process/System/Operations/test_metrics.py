@@ -10,8 +10,9 @@ import subprocess
 import urllib.parse
 import urllib.request
 
+import grpc
 import pytest
-from kit import Cluster, free_ports, poll, until
+from kit import Cluster, free_ports, open_channel, poll, until, users
 
 PROMETHEUS, PROMTOOL = shutil.which("prometheus"), shutil.which("promtool")
 
@@ -231,6 +232,27 @@ def test_values_are_true(busy):
     follower = next(member for member in cluster.members if member is not leader)
     others = {name: value for name, labels, value in samples(follower.metrics()) if not labels}
     assert others["etcd_mvcc_put_total"] == 42 and others["etcd_server_is_leader"] == 0
+
+
+@pytest.mark.parametrize("kind", ["apus", "etcd35"])
+def test_client_traffic_is_the_size_of_the_messages(api, kind):
+    with Cluster([kind]) as cluster, open_channel(cluster.endpoints[0]) as channel:
+        member, kv = cluster.members[0], api.grpc.KVStub(channel)
+
+        def traffic():
+            return [member.metric(f"etcd_network_client_grpc_{way}_bytes_total") for way in ("received", "sent")]
+
+        received, sent = traffic()
+        put, get = api.rpc.PutRequest(key=b"k", value=bytes(100_000)), api.rpc.RangeRequest(key=b"k")
+        watch = api.rpc.WatchRequest(create_request={"key": b"k", "start_revision": 1})
+        responses = [kv.Put(put, timeout=30, compression=grpc.Compression.Gzip), kv.Range(get, timeout=30)]
+        stream = api.grpc.WatchStub(channel).Watch(iter([watch]), timeout=30)
+        responses += [next(stream), next(stream)]
+        users.post(member, "kv/range", key=b"k")
+        urllib.request.urlopen(f"http://{member.endpoint}/health", timeout=30).read()
+        expected = [received + sum(request.ByteSize() for request in (put, get, watch, get)),
+                    sent + sum(response.ByteSize() for response in (*responses, responses[1]))]
+        until(lambda: traffic() == expected, 10, details=lambda: (traffic(), expected))
 
 
 def test_a_lost_peer_shows():

@@ -109,7 +109,6 @@ final class Connections {
     connection.stream.startReading(
       onBytes: { bytes in
         let pipeline = self.pipeline
-        pipeline.member.metrics.network.clientReceivedBytes.increment(by: UInt64(bytes.count))
         pipeline.member.refreshTime()
         // Another server thread may already have given this client a newer state than the cached
         // status.
