@@ -1,5 +1,6 @@
 // The settings of a client.
 
+package import ApusHTTP
 package import ApusTLS
 public import Logging
 
@@ -43,6 +44,10 @@ extension EtcdClient {
     public var receiveMessageBytesMax = Int(Int32.max)
 
     package var userAgent = "apus-client"
+    /// Further header fields of every call.
+    package var metadata: [HTTPField] = []
+    /// Compresses the requests, and accepts compressed responses.
+    package var usesGzip = false
     /// The name that certificates of members have to bear, whatever `tls` says.
     package var serverName: String?
     /// Responses of a stream that wait for the reader before the server is slowed down.

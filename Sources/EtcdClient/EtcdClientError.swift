@@ -30,6 +30,8 @@ public struct EtcdClientError: Error, Sendable, Equatable {
   public internal(set) var compactRevision: Int64?
   /// The last connection error, if the call timed out while it waited for a connection.
   public let connectionError: String?
+  /// The trailer `grpc-status-details-bin`: a `google.rpc.Status` in base64. etcd sends none.
+  package private(set) var details: String?
 
   package init(_ code: Code, _ message: String, connectionError: String? = nil) {
     self.code = code
@@ -41,8 +43,9 @@ public struct EtcdClientError: Error, Sendable, Equatable {
     self.init(Code(error.code.rawValue), error.message)
   }
 
-  init(_ status: GRPCStatus) {
+  init(_ status: GRPCStatus, details: String? = nil) {
     self.init(Code(status.code.rawValue), status.message)
+    self.details = details
   }
 
   var status: GRPCStatus { GRPCStatus(StatusCode(rawValue: code.rawValue) ?? .unknown, message) }

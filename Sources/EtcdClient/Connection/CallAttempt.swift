@@ -60,6 +60,8 @@ final class CallAttempt: @unchecked Sendable {
   /// The token that was sent.
   private(set) var token: String?
   private(set) var isEnded = false
+  /// See ``EtcdClientError/details``.
+  private(set) var details: String?
   private let pool: ChannelPool
   private let isMovable: Bool
   private var call: TransportCall?
@@ -126,6 +128,7 @@ final class CallAttempt: @unchecked Sendable {
   /// Ends the attempt and reports `status`.
   func end(_ status: GRPCStatus) {
     let onEnd = self.onEnd
+    details = call?.details
     cancel()
     onEnd?(status)
   }

@@ -99,7 +99,7 @@ final class CallOperation: StreamingOperation, @unchecked Sendable {
     attemptTimer.take()?.cancel()
     guard !status.isOK else { return finish(nil) }
     guard isRepeatable, let delay = retryDelay(after: status) else {
-      return finish(EtcdClientError(status))
+      return finish(EtcdClientError(status, details: attempt?.details))
     }
     avoided = attempt.take()?.member
     // Even without a delay, the next attempt must not start within the session's callback.

@@ -53,7 +53,9 @@ final class Transport: @unchecked Sendable {
     var settings = CallSession.Settings(
       fields: RequestFields(
         authority: endpoint.authority, isSecure: isSecure,
-        [HTTPField("user-agent", configuration.userAgent)]))
+        [HTTPField("user-agent", configuration.userAgent)] + configuration.metadata
+          + (configuration.usesGzip ? [HTTPField("grpc-encoding", "gzip")] : [])))
+    settings.usesGzip = configuration.usesGzip
     settings.messageBytesMax = configuration.receiveMessageBytesMax
     if let windows = configuration.windowBytes {
       (settings.streamWindowBytes, settings.connectionWindowBytes) = windows
@@ -236,7 +238,9 @@ extension Transport: CallSessionOwner {
   func session(ended call: Int, code: Int, message: String) {
     var status = GRPCStatus(StatusCode(rawValue: code) ?? .unknown, message)
     if code != 0 { status.hint = session.calls[call].hint }
+    let details = session.calls[call].details
     let call = removeCall(at: call)
+    call?.details = details
     call?.hasLostMember = status.code == .unavailable && !acceptsCalls
     if status.code == .unavailable, call?.kind != .probe { lastUnanswered = lastRead }
     call?.end(status)
@@ -270,6 +274,8 @@ package final class TransportCall {
   fileprivate var lastActive = Instant.zero
   /// Whether the call has failed because its member is gone, is leaving, or does not respond.
   package fileprivate(set) var hasLostMember = false
+  /// See ``EtcdClientError/details``.
+  fileprivate(set) var details: String?
   fileprivate var isAnswered = false
   /// One whole message; its memory is valid only during the call.
   package var onMessage: ((UnsafeRawBufferPointer) -> Void)?

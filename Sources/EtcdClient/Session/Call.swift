@@ -91,9 +91,9 @@ extension CallSession {
       }
     }
 
-    mutating func append(_ message: [UInt8]) {
+    mutating func append(_ message: [UInt8], isCompressed: Bool = false) {
       dropSent()
-      GRPCMessageFramer.appendPrefix(count: message.count, to: &body)
+      GRPCMessageFramer.appendPrefix(count: message.count, isCompressed: isCompressed, to: &body)
       body.append(contentsOf: message)
     }
 
@@ -124,6 +124,7 @@ extension CallSession {
     var isOK: Bool { code == 0 && partial.isEmpty && outstanding == 0 }
 
     var hint: String? { code == Self.noCode ? nil : text?.hint }
+    var details: String? { code > 0 ? text?.details : nil }
 
     /// What the server has stated, or what its conduct amounts to.
     var status: GRPCStatus {

@@ -114,11 +114,16 @@ extension CallSession {
     while !calls[call].isPaused, bytes.count - at >= GRPCMessageFramer.prefixBytes {
       let count = Int(bytes.number(at: at + 1))
       let start = at + GRPCMessageFramer.prefixBytes
-      guard bytes[at] == 0, count <= settings.messageBytesMax else {
-        refuse(call, stream, isCompressed: bytes[at] != 0, count: count)
+      let isCompressed = bytes[at] != 0
+      guard !isCompressed || settings.usesGzip, count <= settings.messageBytesMax else {
+        refuse(call, stream, isCompressed: isCompressed && !settings.usesGzip, count: count)
         return bytes.count
       }
-      if bytes.count - start >= count {
+      if isCompressed {
+        guard bytes.count - start >= count else { break }
+        at = start + count
+        deliverCompressed(.init(rebasing: bytes[start..<at]), for: call, stream)
+      } else if bytes.count - start >= count {
         at = start + count
         owner.session(received: UnsafeRawBufferPointer(rebasing: bytes[start..<at]), for: call)
       } else if count > Self.wholeMessageBytesMax, calls[call].takesPieces {
@@ -132,6 +137,15 @@ extension CallSession {
     }
     calls[call].isDelivering = false
     return at
+  }
+
+  @inline(never)
+  private func deliverCompressed(_ bytes: UnsafeRawBufferPointer, for call: Int, _ stream: UInt32) {
+    guard let message = try? Gzip.decompress(bytes, limit: settings.messageBytesMax) else {
+      reset(stream, .cancel)
+      return end(call, GRPCStatus(.internal, "grpc: failed to decompress the received message"))
+    }
+    message.withUnsafeBytes { owner.session(received: $0, for: call) }
   }
 
   /// Hands over what `bytes` have of the outstanding message, and returns how much that is.

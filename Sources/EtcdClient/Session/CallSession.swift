@@ -43,6 +43,8 @@ package final class CallSession {
     package var connectionWindowBytes = 16 << 20
     /// Largest message taken.
     package var messageBytesMax = Int(Int32.max)
+    /// Whether `fields` announce gzip. A server may then compress its responses too.
+    var usesGzip = false
 
     package init(fields: RequestFields) { self.fields = fields }
   }
@@ -148,7 +150,11 @@ package final class CallSession {
   }
 
   package func send(_ message: [UInt8], on call: Int) {
-    calls[call].append(message)
+    if settings.usesGzip {
+      calls[call].append(message.withUnsafeBytes(Gzip.compress), isCompressed: true)
+    } else {
+      calls[call].append(message)
+    }
     enqueue(call)
   }
 

@@ -19,6 +19,7 @@ struct ResponseHeaders: ~Copyable {
   final class StatusText {
     var message = ""
     var hint: String?
+    var details: String?
   }
 
   private static let knownMax = 8
@@ -93,6 +94,7 @@ extension ResponseHeaders.Outcome {
     if isNamed("grpc-status") { code = Int(string) ?? StatusCode.unknown.rawValue }
     if isNamed("grpc-message"), !value.isEmpty { makeText().message = PercentCoding.decode(value) }
     if isNamed("apus-hint") { makeText().hint = string }
+    if isNamed("grpc-status-details-bin") { makeText().details = string }
     if isNamed(":status") { httpStatus = Int(string) ?? 0 }
     if isNamed("content-type") { isGRPC = string.hasPrefix("application/grpc") }
   }

@@ -24,7 +24,7 @@ public enum FlagReference {
       with `_` for `-`: `--data-dir` is `ETCD_DATA_DIR`. Setting both a flag and its variable is
       an error.
     - By a key of the same name in the `--config-file`. Socket and TLS settings are nested in
-      groups there, as in etcd. With a configuration file, all other flags and all environment
+      groups there, as in etcd. With a configuration file, all other flags and their environment
       variables are ignored.
 
     The configuration file can be UTF-8, or UTF-16 or UTF-32 with a byte-order mark, and can be

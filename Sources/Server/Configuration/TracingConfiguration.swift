@@ -6,7 +6,7 @@ public struct TracingConfiguration: Sendable {
     FlagSpec("enable-distributed-tracing", .bool, "Export OpenTelemetry spans."),
     FlagSpec(
       "distributed-tracing-address", .text, default: "localhost:4317",
-      "Address of the span collector, which takes OTLP over gRPC without TLS."),
+      "Address of the span collector, which takes OTLP over gRPC."),
     FlagSpec("distributed-tracing-service-name", .text, default: "etcd", "Service name in spans."),
     FlagSpec("distributed-tracing-instance-id", .text, "Instance ID in spans."),
     FlagSpec(

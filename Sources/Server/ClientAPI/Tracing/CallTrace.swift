@@ -27,7 +27,7 @@ final class CallTrace {
     var start = WallClock.now - took
     var server = TraceSpan(
       name: "\(name.service)/\(name.method)", id: context.span, parent: parent, start: start,
-      took: took, isServer: true, failure: failure)
+      took: took, isServer: true, failure: Self.isServerFault(code) ? failure ?? "" : nil)
     server.attributes = [
       ("rpc.system", .text("grpc")), ("rpc.service", .text(name.service)),
       ("rpc.method", .text(name.method)), ("rpc.grpc.status_code", .number(Int64(code))),
@@ -44,6 +44,15 @@ final class CallTrace {
       start += took
     }
     tracer.queue.append(spans)
+  }
+
+  /// Only these codes make a server span an error (OpenTelemetry's semantic conventions for gRPC,
+  /// and `serverStatus` in otelgrpc). The others are the client's doing, such as a cancelled watch.
+  private static func isServerFault(_ code: Int) -> Bool {
+    switch StatusCode(rawValue: code) {
+    case .unknown, .deadlineExceeded, .unimplemented, .internal, .unavailable, .dataLoss: true
+    default: false
+    }
   }
 
   private func span(of operation: TracedOperation, start: Duration, took: Duration) -> TraceSpan {

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusConfiguration
 
 /// A span and its OTLP encoding. The field numbers are those of opentelemetry/proto/trace/v1.
 struct TraceSpan {
@@ -29,7 +30,8 @@ struct TraceSpan {
   var attributes: [Attribute] = []
 
   /// Writes one element of `ScopeSpans.spans`.
-  func encode(into writer: inout ProtobufWriter) {
+  func encode(into writer: inout ProtobufWriter, limits: TracingVariables) {
+    let kept = attributes.prefix(limits.attributesMax)
     writer.message(2) { span in
       span.identifier(1, parent.trace)
       span.identifier(2, id)
@@ -39,7 +41,8 @@ struct TraceSpan {
       span.field(6, always: isServer ? 2 : 1)  // SPAN_KIND_SERVER, SPAN_KIND_INTERNAL
       span.time(7, start)
       span.time(8, start + took)
-      span.attributes(9, attributes)
+      span.attributes(9, kept, textMax: min(Self.textMax, limits.attributeLengthMax))
+      span.field(10, UInt64(attributes.count - kept.count))
       guard let failure else { return }
       span.message(15) { status in
         status.text(2, failure)
@@ -52,7 +55,7 @@ struct TraceSpan {
   static func exportRequest(_ spans: Bytes, resource: [Attribute]) -> Bytes {
     var request = ProtobufWriter()
     request.message(1) { resourceSpans in
-      resourceSpans.message(1) { $0.attributes(1, resource) }
+      resourceSpans.message(1) { $0.attributes(1, resource[...], textMax: .max) }
       resourceSpans.message(2) { scopeSpans in
         scopeSpans.message(1) { scope in
           scope.text(1, "apus")
@@ -72,8 +75,8 @@ extension ProtobufWriter {
     field(number, always: inner.bytes)
   }
 
-  fileprivate mutating func text(_ number: Int, _ text: String) {
-    field(number, always: Substring(text.unicodeScalars.prefix(TraceSpan.textMax)).utf8)
+  fileprivate mutating func text(_ number: Int, _ text: String, max: Int = TraceSpan.textMax) {
+    field(number, always: Substring(text.unicodeScalars.prefix(max)).utf8)
   }
 
   fileprivate mutating func identifier(_ number: Int, _ id: some FixedWidthInteger) {
@@ -86,13 +89,15 @@ extension ProtobufWriter {
     withUnsafeBytes(of: time.nanoseconds.littleEndian) { raw($0) }
   }
 
-  fileprivate mutating func attributes(_ number: Int, _ attributes: [TraceSpan.Attribute]) {
+  fileprivate mutating func attributes(
+    _ number: Int, _ attributes: ArraySlice<TraceSpan.Attribute>, textMax: Int
+  ) {
     for (name, value) in attributes {
       message(number) { pair in
         pair.field(1, name.utf8)
         pair.message(2) { anyValue in
           switch value {
-          case .text(let text): anyValue.text(1, text)
+          case .text(let text): anyValue.text(1, text, max: textMax)
           case .flag(let flag): anyValue.field(2, always: flag ? 1 : 0)
           case .number(let number): anyValue.field(3, always: UInt64(bitPattern: number))
           }

@@ -2,19 +2,20 @@ import ApusActors
 import ApusBase
 import ApusClientAPI
 import ApusConfiguration
+import ApusHTTP
 import ApusObservability
 import EtcdClient
 import Synchronization
 
 /// Sends the ``SpanQueue`` to an OpenTelemetry collector, one batch at a time. It runs on no thread
-/// that serves calls, and drops a batch that the collector does not take.
+/// that serves calls, and drops a batch that the collector does not take in time.
 final class SpanExporter: Sendable {
-  private static let period: Duration = .milliseconds(200)
-  private static let timeout: Duration = .seconds(5)
+  private static let pollPeriod: Duration = .milliseconds(200)
   private static let finishTime: Duration = .seconds(1)
   private static let warningPeriod: Duration = .seconds(60)
 
   let queue: SpanQueue
+  private let variables: TracingVariables
   private let client: EtcdClient
   private let metrics: MemberMetrics
   private let log: EtcdLogger
@@ -22,17 +23,27 @@ final class SpanExporter: Sendable {
   private let hasFinished = Atomic(false)
   private let nextWarning = Mutex(Instant.zero)
 
-  /// Nil if the address is unusable. That does not keep etcd from starting either.
+  /// Nil if the address or a certificate is unusable. That does not keep etcd from starting either.
   init?(_ configuration: TracingConfiguration, metrics: MemberMetrics, log: EtcdLogger) {
+    variables = TracingVariables(ProcessEnvironment.variables, log: log)
     var settings = EtcdClient.Configuration()
     settings.receiveMessageBytesMax = 64 << 10
+    settings.metadata = variables.headers.map { HTTPField($0.key, $0.value) }
+    settings.usesGzip = variables.usesGzip
+    if (variables.trustedCAFile ?? variables.certificateFile ?? variables.keyFile) != nil {
+      settings.tls = EtcdClient.TLS(
+        trustedRoots: variables.trustedCAFile, certificate: variables.certificateFile,
+        privateKey: variables.keyFile)
+    }
     do {
       client = try EtcdClient(endpoints: [configuration.address], configuration: settings)
     } catch {
-      log.warn("tracing is off; correct --distributed-tracing-address", ("error", error.message))
+      let files = settings.tls == nil ? "" : ", or the TLS files in OTEL_EXPORTER_OTLP_*"
+      log.warn(
+        "tracing is off; correct --distributed-tracing-address\(files)", ("error", error.message))
       return nil
     }
-    queue = SpanQueue(configuration, dropped: metrics.droppedSpans)
+    queue = SpanQueue(configuration, variables, dropped: metrics.droppedSpans)
     self.metrics = metrics
     self.log = log
     // The thread pool blocks the caller for as long as it cannot create a thread.
@@ -53,7 +64,10 @@ final class SpanExporter: Sendable {
 
   private func run() async {
     while !isFinishing.load(ordering: .acquiring) {
-      if !queue.hasFullBatch { try? await Task.sleep(for: Self.period) }
+      let due = Instant.now + variables.period
+      while !queue.hasFullBatch, !isFinishing.load(ordering: .acquiring), Instant.now < due {
+        try? await Task.sleep(for: min(variables.period, Self.pollPeriod))
+      }
       if let batch = queue.take() { await export(batch.request, count: batch.spanCount) }
     }
     while let batch = queue.take() { await export(batch.request, count: batch.spanCount) }
@@ -61,15 +75,34 @@ final class SpanExporter: Sendable {
   }
 
   private func export(_ request: Bytes, count: Int) async {
-    do {
-      let response = try await client.rawCall(
-        .exportSpans, request, endpoint: nil, timeout: Self.timeout)
-      let rejected = min(count, max(0, (try? Self.rejectedSpans(in: response)) ?? 0))
-      metrics.exportedSpans.increment(by: UInt64(count - rejected))
-      if rejected > 0 { drop(rejected, because: "the collector rejected them") }
-    } catch {
-      drop(count, because: error.connectionError ?? error.message)
+    let deadline = Instant.now + variables.batchTimeout
+    var backoff = ExportBackoff()
+    while true {
+      do {
+        let response = try await client.rawCall(
+          .exportSpans, request, endpoint: nil,
+          timeout: min(variables.attemptTimeout, deadline - .now))
+        let rejected = min(count, max(0, (try? Self.rejectedSpans(in: response)) ?? 0))
+        metrics.exportedSpans.increment(by: UInt64(count - rejected))
+        if rejected > 0 { drop(rejected, because: "the collector rejected them") }
+        return
+      } catch {
+        guard let delay = backoff.delay(after: error) else {
+          return drop(count, because: reason(error))
+        }
+        let isLast = Instant.now + delay >= deadline
+        if isLast { drop(count, because: reason(error)) }
+        // The next batch waits too, because the collector may have asked for this delay.
+        try? await Task.sleep(for: delay)
+        if isLast { return }
+      }
     }
+  }
+
+  /// A collector may quote a header that it refuses, or a part of it, so its text stays unlogged.
+  private func reason(_ error: EtcdClientError) -> String {
+    let code = StatusCode(rawValue: error.code.rawValue) ?? .unknown
+    return error.connectionError ?? (variables.headers.isEmpty ? error.message : code.name)
   }
 
   private func drop(_ count: Int, because reason: String) {

@@ -10,9 +10,10 @@ private let (trace, span) = ("0af7651916cd43dd8448eb211c80319c", "b7ad6b71692033
 @Suite struct TracerTests {
   private let dropped = MemberMetrics(rpcs: []).droppedSpans
 
-  private func tracer(rate: Int64) -> Tracer {
+  private func tracer(rate: Int64, _ environment: [String: String] = [:]) -> Tracer {
     let flags = TracingConfiguration(address: "", serviceName: "etcd", instanceID: "", rate: rate)
-    return Tracer(SpanQueue(flags, dropped: dropped), seed: 1)
+    let variables = TracingVariables(environment, log: .silent())
+    return Tracer(SpanQueue(flags, variables, dropped: dropped), seed: 1)
   }
 
   @Test(arguments: [
@@ -34,6 +35,18 @@ private let (trace, span) = ("0af7651916cd43dd8448eb211c80319c", "b7ad6b71692033
     let tracer = tracer(rate: rate)
     let count = (0..<1000).count { _ in tracer.sample(traceparent: nil) != nil }
     #expect(expected.contains(count))
+  }
+
+  @Test func variablesLimitTheQueueAndItsBatches() {
+    let limits = ["OTEL_BSP_MAX_QUEUE_SIZE": "7", "OTEL_BSP_MAX_EXPORT_BATCH_SIZE": "5"]
+    let queue = tracer(rate: 0, limits).queue
+    let span = TraceSpan(
+      name: "", id: 1, parent: TraceContext(trace: 1, span: 0), start: .zero, took: .zero)
+    for round: UInt64 in 1...2 {
+      for _ in 0..<4 { queue.append([span, span]) }
+      #expect((0..<3).map { _ in queue.take()?.spanCount } == [4, 2, nil])
+      #expect(dropped.value == 2 * round)
+    }
   }
 
   @Test func aFullQueueDropsAndCounts() {
