@@ -34,6 +34,7 @@ private struct Forms {
       leaf kubernetes keyUsage=keyEncipherment,dataEncipherment \
         extendedKeyUsage=serverAuth,clientAuth
       sign recipe ca /CN=recipe rsa:2048 sha256 keyUsage=keyEncipherment,dataEncipherment
+      leaf agreeing keyUsage=critical,keyAgreement,decipherOnly
       leaf any extendedKeyUsage=anyExtendedKeyUsage
       leaf server-only extendedKeyUsage=serverAuth
       leaf critical 1.2.3.4=critical,ASN1:NULL
@@ -88,13 +89,25 @@ private struct Forms {
     #expect(pair.server.verifiedCertificate?.dnsNames == [name])
   }
 
-  @Test(arguments: [TLSVersion.tls12, .tls13])
-  func aServerByTheRecipeOfKubernetes(_ version: TLSVersion) throws {
+  @Test(arguments: ["recipe", "kubernetes", "agreeing"], [TLSVersion.tls12, .tls13])
+  func serversWithoutTheUsageOfSigning(_ name: String, _ version: TLSVersion) throws {
     var client = forms.settings("plain")
     client.maxVersion = version
-    let pair = try Pair(forms.settings("recipe"), client, name: "recipe.")
-    #expect(pair.clientError == nil && pair.client.phase == .open)
-    #expect(pair.server.requestedName == "recipe")
+    for verifies in [true, false] {
+      client.verifiesPeer = verifies
+      let pair = try Pair(forms.settings(name), client, name: name + ".")
+      #expect(pair.clientError == nil && pair.client.phase == .open)
+      #expect(pair.server.requestedName == name)
+    }
+  }
+
+  @Test func aServerThatIsTrustedItselfOrSignedByAStranger() throws {
+    for (roots, isAccepted) in [("kubernetes", true), ("impostor", false)] {
+      var client = forms.settings("plain", roots: roots)
+      client.maxVersion = .tls12
+      let pair = try Pair(forms.settings("kubernetes"), client, name: "kubernetes")
+      #expect((pair.client.phase == .open) == isAccepted)
+    }
   }
 
   @Test(arguments: [

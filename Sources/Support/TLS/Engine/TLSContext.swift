@@ -99,9 +99,11 @@ public final class TLSContext: Sendable {
     guard !settings.certificateFile.isEmpty else { return [] }
     defer { ERR_clear_error() }
     let chain = try load("certificate", files.certificate, from: settings.certificateFile) {
-      $1 == 0
-        ? SSL_CTX_use_certificate(context, $0) == 1
-        : SSL_CTX_ctrl(context, SSL_CTRL_CHAIN_CERT, 1, UnsafeMutableRawPointer($0)) == 1
+      guard $1 == 0 else {
+        return SSL_CTX_ctrl(context, SSL_CTRL_CHAIN_CERT, 1, UnsafeMutableRawPointer($0)) == 1
+      }
+      KeyUsage.allowSigning($0)
+      return SSL_CTX_use_certificate(context, $0) == 1
     }
     if settings.isAnonymous, let name = chain.first?.commonName, !name.isEmpty {
       throw TLSError(

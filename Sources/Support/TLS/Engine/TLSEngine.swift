@@ -110,9 +110,9 @@ public final class TLSEngine {
 
   /// The library asks whether the certificates of the other end will do.
   func verify(_ store: OpaquePointer) -> Bool {
-    guard context.settings.verifiesPeer, let leaf = X509_STORE_CTX_get0_cert(store) else {
-      return true
-    }
+    guard let leaf = X509_STORE_CTX_get0_cert(store) else { return true }
+    if context.role == .client { KeyUsage.allowSigning(leaf) }
+    guard context.settings.verifiesPeer else { return true }
     let verifier = ChainVerifier(store, role: context.role)
     let certificate = TLSCertificate(leaf)
     var number = X509_V_OK

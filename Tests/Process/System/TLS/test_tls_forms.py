@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 from kit import Cluster
-from kit.certificates import Authority, peer_flags
+from kit.certificates import CURVE, Authority, peer_flags
 
 NO_IDS = ("subjectKeyIdentifier=none", "authorityKeyIdentifier=none")
 KUBERNETES = ("basicConstraints=CA:FALSE", "keyUsage=keyEncipherment,dataEncipherment",
@@ -77,9 +77,11 @@ def test_authorities_of_one_name(member, authorities, authority, gets_in):
     assert is_served(member, authorities, pair) == gets_in
 
 
-def test_peers_by_the_recipe_of_kubernetes(authorities):
+@pytest.mark.parametrize("key", [("rsa:2048",), CURVE], ids=["rsa", "ecdsa"])
+def test_peers_by_the_recipe_of_kubernetes(authorities, key):
+    """etcd 3.5.1 speaks only TLS 1.2, in which OpenSSL looks at the usage of an ECDSA key."""
     authority = authorities["old"]
-    authority.sign("server", extensions=KUBERNETES, key=("rsa:2048",))
+    authority.sign("server", extensions=KUBERNETES, key=key)
     with Cluster(("apus", "etcd35", "apus"), peer_scheme="https", flags=peer_flags(authority)) as cluster:
         cluster.ctl("put", "k", "1", check=True)
         for each in cluster.members:
