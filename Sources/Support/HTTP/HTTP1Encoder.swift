@@ -30,6 +30,13 @@ public enum HTTP1Encoder {
     finishHead(headers, body, closes: !keepAlive, to: &output)
   }
 
+  /// Appends a head that was received, with its own framing fields.
+  public static func requestHead(_ head: HTTP1RequestHead, to output: inout [UInt8]) {
+    append("\(head.method) \(head.target) HTTP/1.\(head.minorVersion)", to: &output)
+    output.append(contentsOf: "\r\n".utf8)
+    finishHead(head.headers.fields, .none, closes: false, to: &output)
+  }
+
   /// Appends a status line and headers. `headers` must name no framing field.
   ///
   /// - Parameters:

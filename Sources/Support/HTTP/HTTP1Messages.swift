@@ -18,6 +18,10 @@ public struct HTTP1Headers: Sendable, Equatable {
     fields.filter { Self.matches($0.name, name) }.map(\.value)
   }
 
+  public mutating func remove(_ name: String) {
+    fields.removeAll { Self.matches($0.name, name) }
+  }
+
   public static func matches(_ left: String, _ right: String) -> Bool {
     guard left.utf8.count == right.utf8.count else { return false }
     return zip(left.utf8, right.utf8).allSatisfy { lowered($0) == lowered($1) }

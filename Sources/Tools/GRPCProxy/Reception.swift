@@ -113,13 +113,9 @@ final class Reception {
     _ onBytes: @escaping StreamConnection.BytesHandler,
     _ onEnd: @escaping StreamConnection.EndHandler
   ) {
-    let requests = TunnelGuard(proxy.tunnels)
+    let requests = TunnelRequests(proxy.tunnels)
     let check: StreamConnection.BytesHandler = { [weak self] bytes in
-      if let refusal = requests.refusal(of: bytes) {
-        self?.respond(refusal)
-      } else {
-        onBytes(bytes)
-      }
+      if let refusal = requests.relay(bytes, to: onBytes) { self?.respond(refusal) }
     }
     handOver(check, onEnd)
   }

@@ -5,8 +5,8 @@ import ApusHTTP1
 import ApusTLS
 import EtcdClient
 
-/// Opens the connections on which clients of the JSON API reach a member. Over HTTP/1, the
-/// proxy copies their bytes, so streams and WebSockets work too. Loop thread only.
+/// Opens the connections on which clients of the JSON API reach a member. Over HTTP/1, each
+/// client has one to itself, so streams and WebSockets work too. Loop thread only.
 final class HTTPTunnels {
   /// Short, because another member can take the client.
   private static let connectTimeout: Duration = .seconds(2)
@@ -31,6 +31,8 @@ final class HTTPTunnels {
       return TLSContextSource(.client, settings)
     }
   }
+
+  var showsCertificate: Bool { security?.settings.certificateFile.isEmpty == false }
 
   /// Clients of the JSON API ask for the version first, to choose among its prefixes.
   static func covers(_ path: String) -> Bool { path.hasPrefix("/v3") || path == "/version" }

@@ -42,7 +42,8 @@ final class JSONRequest {
     }
     omitsBody = method == "HEAD"
     HTTP1Encoder.requestHead(
-      method: method, target: rpc.path, host: host, headers: fields, body: .chunked, to: &unsent)
+      method: method, target: rpc.path, host: host, headers: fields + [GatewayIdentity.mark],
+      body: .chunked, to: &unsent)
     tunnels.connect { [self] stream in
       guard let stream else { return fail(HTTPTunnels.unreachable) }
       guard !isOver else { return stream.close() }

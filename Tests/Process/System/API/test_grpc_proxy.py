@@ -22,6 +22,7 @@ from kit.client import get
 from kit.diagnosis import doctor
 from kit.grpc_proxy import GRPCProxy
 from kit.load import resident
+from kit.paths import RELEASES
 from kit.streams import client_at, code_of, connected, id_of, open_stream, settled, watch, watchers
 from kit.websocket_client import WebSocket
 
@@ -261,6 +262,53 @@ def test_foreign_web_pages_are_refused_over_tls(kind, tmp_path):
             browser.request("POST", "/v3/kv/put", '{"key": "aw=="}', {"Origin": "https://other.example"})
             assert browser.getresponse().status == 403
         assert curl("--http2", "kv/range", key="aw==")["kvs"][0]["version"] == "2"
+
+
+@pytest.mark.parametrize("kind", ["apus", "etcd35", *RELEASES])
+def test_no_json_client_acts_as_the_certificate_of_the_member(kind, tmp_path):
+    authority = Authority(tmp_path / "ca")
+    authority.sign("root")
+    authority.sign("proxy", common_name="")
+    flags = [*authority.server_flags("root"), "--trusted-ca-file", authority.root, "--client-cert-auth", "--bcrypt-cost=4"]
+    key = '{"key": "aw=="}'
+    with (Cluster((kind,), flags, client_scheme="https", ctl_flags=authority.ctl_flags("root")) as cluster,
+          GRPCProxy(cluster.endpoints, *authority.ctl_flags("proxy")) as proxy):
+        def over_websocket(protocol=None):
+            stream = WebSocket(proxy.port, "/v3/watch", protocol)
+            with stream.socket:
+                stream.send(f'{{"create_request": {key}}}')
+                return json.loads(stream.receive()[1])["result"]
+
+        # etcd 3.5.1 takes no token from a WebSocket, and refuses an invalid one without authentication.
+        if kind != "etcd35":
+            assert "canceled" not in over_websocket()
+        for words in ("user add root:pw", "auth enable"):
+            cluster.ctl(*words.split(), check=True)
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", proxy.port, timeout=10)) as connection:
+            def post(path, body, headers):
+                connection.request("POST", f"/v3/{path}", body, headers)
+                return json.load(connection.getresponse())
+
+            token = post("auth/authenticate", '{"name": "root", "password": "pw"}', {})["token"]
+            assert "header" not in post("kv/put", key, {"Accept": "ü"})
+            for headers in ({}, {"Connection": "Upgrade", "Upgrade": "h2c"}, {}):
+                assert "user name is empty" in str(post("kv/put", key, headers))
+                assert "header" in post("kv/put", iter([key[:4].encode(), key[4:].encode()]), headers | {"Authorization": token})
+        over_http2 = subprocess.check_output(["curl", "-s", "--http2-prior-knowledge", "--noproxy", "*", "-HAccept:", "-d", key,
+                                              f"http://{proxy.endpoint}/v3/kv/put"], timeout=30)
+        assert b"user name is empty" in over_http2
+        assert over_websocket().get("canceled")
+        if kind != "etcd35":
+            assert "canceled" not in over_websocket(f"Bearer, {token}")
+
+
+@pytest.mark.parametrize("kind", ["apus", "etcd35"])
+def test_a_declined_websocket_ends_its_connection(kind):
+    """The proxy does not check what follows, and the member would read it as requests."""
+    with (Cluster((kind,)) as cluster, GRPCProxy(cluster.endpoints) as proxy,
+          socket.create_connection(("127.0.0.1", proxy.port), timeout=10) as client):
+        client.sendall(b"GET /version HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+        assert b"etcdcluster" in client.makefile("rb").read()
 
 
 def test_named_origins_and_websockets_pass(single):
