@@ -3,12 +3,14 @@
 import base64
 import contextlib
 import hashlib
+import http.client
 import http.server
 import json
 import re
 import shutil
 import subprocess
 import threading
+import time
 import urllib.parse
 
 from . import programs
@@ -127,6 +129,38 @@ def role_service(server, token):
         def do_GET(self):
             header = "Authorization" if self.path == "/v1/credentials" else "X-aws-ec2-metadata-token"
             self.reply(self.headers[header] == token and {"/v1/credentials": document, roles: "role", roles + "role": document}[self.path])
+
+        def log_message(self, *_):
+            pass
+
+    return serving(Handler)
+
+
+def slow_completions(server, seconds):
+    """Relays to a server without TLS. Like Amazon, it sends blanks before it completes a multipart upload."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def relay(self):
+            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            completes = self.command == "POST" and "uploadId=" in self.path
+            if completes:
+                self.send_response(200)
+                self.end_headers()
+                for _ in range(seconds // 2):
+                    self.wfile.write(b" ")
+                    time.sleep(2)
+            with contextlib.closing(http.client.HTTPConnection(server.endpoint.removeprefix("http://"), timeout=30)) as real:
+                real.request(self.command, self.path, body, dict(self.headers))
+                response = real.getresponse()
+                if not completes:
+                    self.send_response_only(response.status)
+                    for name, value in response.getheaders():
+                        if name != "Transfer-Encoding":
+                            self.send_header(name, value)
+                    self.end_headers()
+                self.wfile.write(response.read())
+
+        do_GET = do_PUT = do_POST = do_DELETE = relay
 
         def log_message(self, *_):
             pass

@@ -100,6 +100,12 @@ def test_an_encrypted_backup_in_seaweedfs_restores(api, tmp_path):
         assert "SignatureDoesNotMatch" in done.stderr
 
 
+@pytest.mark.extended
+def test_a_completion_may_send_only_blanks(api, tmp_path):
+    with s3_servers.minio(tmp_path / "server") as server, s3_servers.slow_completions(server, seconds=50) as endpoint:
+        check_multipart_backup(server, api, tmp_path, ETCD_BACKUP_S3_ENDPOINT=endpoint)
+
+
 def test_a_locked_bucket_is_read_as_it_was_before_a_deletion(minio, tmp_path):
     url, environment = "s3://locked/prefix", settings(minio, **KEYS)
     minio.request("PUT", "/locked", headers=["x-amz-bucket-object-lock-enabled: true"])

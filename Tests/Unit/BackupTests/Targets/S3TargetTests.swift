@@ -88,9 +88,10 @@ import Testing
         + #"(hidden)". Set the S3 region to eu-north-1 instead of us-east-1"#)
   }
 
-  @Test func aCompletionThatFailsAfterStatus200IsRepeated() throws {
+  @Test(arguments: [HTTPResponse.failure(200, "InternalError"), .ok("  \n"), .ok()])
+  func aCompletionThatFailsAfterStatus200IsRepeated(_ failure: HTTPResponse) throws {
     let done = HTTPResponse.ok("  \n<?xml version=\"1.0\"?><CompleteMultipartUploadResult/>")
-    let server = ScriptedS3(started, part, part, .failure(200, "InternalError"), done)
+    let server = ScriptedS3(started, part, part, failure, done)
     try server.target().store(large, as: "a")
     #expect(
       server.lines == [
@@ -98,6 +99,7 @@ import Testing
         "PUT /b/p/a?partNumber=2&uploadId=u", "POST /b/p/a?uploadId=u", "POST /b/p/a?uploadId=u",
       ])
     #expect(server.requests[1...2].map { $0.body?.count } == [S3Writer.partBytes, 1])
+    #expect(server.requests.map(\.stallTimeout.components.seconds) == [30, 30, 30, 300, 300])
   }
 
   @Test func aLostCompletionCountsOnlyIfTheObjectExists() throws {

@@ -49,8 +49,6 @@ private struct CurlLibrary: @unchecked Sendable {
 /// Unchecked, because ``CurlTransport`` lends a handle to one thread at a time.
 private final class CurlHandle: @unchecked Sendable {
   private static let connectTimeoutSeconds = 10
-  /// A transfer fails when no byte has moved for this long.
-  private static let stallTimeoutSeconds = 30
   private static let localConnectTimeoutSeconds = 1
   private static let localTimeoutSeconds = 5
 
@@ -68,7 +66,7 @@ private final class CurlHandle: @unchecked Sendable {
   func perform(
     _ request: HTTPRequest, caFile: String?, cancellation: Cancellation
   ) throws(TargetError) -> HTTPResponse {
-    let transfer = Transfer(cancellation)
+    let transfer = Transfer(cancellation, stallTimeout: request.stallTimeout)
     // Without `Expect`, an upload takes one round trip less.
     let lines = request.headers.map { "\($0): \($1)" } + ["Expect:"]
     let headers = lines.reduce(nil) { curl.slist_append($0, $1) }
@@ -110,14 +108,12 @@ private final class CurlHandle: @unchecked Sendable {
   private func setLimits() {
     set(CURLOPT_NOSIGNAL, number: 1)
     set(CURLOPT_CONNECTTIMEOUT, number: Self.connectTimeoutSeconds)
-    set(CURLOPT_LOW_SPEED_LIMIT, number: 1)
-    set(CURLOPT_LOW_SPEED_TIME, number: Self.stallTimeoutSeconds)
     // A cancelled transfer does not wait for a name lookup that hangs.
     set(apus_curl_quick_exit, number: 1)
   }
 
   private func failure(_ code: CURLcode, of transfer: Transfer) -> TargetError {
-    if code == CURLE_ABORTED_BY_CALLBACK { return .cancelled }
+    if let reason = transfer.abortReason { return reason }
     if code == CURLE_WRITE_ERROR {
       let limit = NumberText.size(Int64(Transfer.bytesMax))
       return TargetError(.refused, "the response is longer than \(limit)")
@@ -149,11 +145,14 @@ private final class Transfer {
 
   var response = HTTPResponse()
   let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
+  private(set) var abortReason: TargetError?
   private let cancellation: Cancellation
+  private var stall: StallDetector
   private var byteCount = 0
 
-  init(_ cancellation: Cancellation) {
+  init(_ cancellation: Cancellation, stallTimeout: Duration) {
     self.cancellation = cancellation
+    stall = StallDetector(timeout: stallTimeout, start: .now)
     errorText.initialize(repeating: 0, count: Int(CURL_ERROR_SIZE))
   }
 
@@ -169,7 +168,17 @@ private final class Transfer {
         Transfer.from(context)?.receive(start, count, isHeader: false) ?? 0
       },
       // libcurl calls this about once a second even while nothing is transferred.
-      { context, _, _, _, _ in Transfer.from(context)?.cancellation.isCancelled == false ? 0 : 1 })
+      { context, _, _, _, sent in Transfer.from(context)?.goesOn(sent: Int(sent)) == true ? 0 : 1 })
+  }
+
+  private func goesOn(sent: Int) -> Bool {
+    if cancellation.isCancelled {
+      abortReason = .cancelled
+    } else if stall.hasStalled(at: sent + byteCount, now: .now) {
+      abortReason = TargetError(
+        .unreachable, "no data was sent or received for \(stall.timeout.components.seconds) s")
+    }
+    return abortReason == nil
   }
 
   private static func from(_ context: UnsafeMutableRawPointer?) -> Transfer? {

@@ -1,6 +1,8 @@
 import ApusBase
 
 struct HTTPRequest {
+  static let usualStallTimeout: Duration = .seconds(30)
+
   var method: String
   var url: String
   /// Names are in lower case.
@@ -8,6 +10,8 @@ struct HTTPRequest {
   var body: Bytes?
   /// The server is on this machine or its link: no proxy is used, and the timeouts are short.
   var isLocal = false
+  /// The request fails when no byte has moved for this long.
+  var stallTimeout = HTTPRequest.usualStallTimeout
 }
 
 struct HTTPResponse {

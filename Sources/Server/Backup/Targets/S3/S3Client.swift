@@ -8,6 +8,7 @@ struct S3Request {
   var query: [String: String] = [:]
   var headers: [String: String] = [:]
   var body: Bytes?
+  var stallTimeout = HTTPRequest.usualStallTimeout
   /// Selects the failures that the caller handles.
   var isExpected: @Sendable (ServiceFailure) -> Bool = { _ in false }
 }
@@ -105,7 +106,12 @@ final class S3Client: Sendable {
     let used = try credentials.current()
     let response = try transport.send(signed(request, with: used))
     hasResponded.store(true, ordering: .relaxed)
-    // The completion of an upload can fail after its status 200 was sent.
+    // The completion of an upload can fail after its status 200 was sent, or end among its blanks.
+    if request.method == "POST", response.status == 200,
+      response.body.allSatisfy({ $0 <= UInt8(ascii: " ") })
+    {
+      throw TargetError(.unreachable, "the response has ended before its document")
+    }
     let failedLate = request.method == "POST" && XMLElement.root(of: response.body)?.name == "Error"
     if (200..<300).contains(response.status), !failedLate { return response }
     let failure = ServiceFailure(response)
@@ -123,7 +129,7 @@ final class S3Client: Sendable {
     var signed = HTTPRequest(
       method: request.method,
       url: location.address.origin + path + (query.isEmpty ? "" : "?" + query),
-      headers: request.headers, body: request.body)
+      headers: request.headers, body: request.body, stallTimeout: request.stallTimeout)
     signed.headers["host"] = location.address.host
     if request.body != nil { signed.headers["content-type"] = "application/octet-stream" }
     // A bucket with an Object Lock period refuses objects and parts without a checksum header

@@ -6,6 +6,9 @@ final class S3Writer: ObjectWriter {
   static let partBytes = 8 << 20
   /// S3's limit.
   private static let partsMax = 10_000
+  /// A completion can take several minutes (Amazon S3 API Reference, CompleteMultipartUpload), and
+  /// some servers send nothing meanwhile (github.com/versity/versitygw/issues/423).
+  private static let completionStallTimeout: Duration = .seconds(300)
 
   private let name: String
   private let client: S3Client
@@ -93,7 +96,8 @@ final class S3Writer: ObjectWriter {
     }
     let request = S3Request(
       method: "POST", name: name, query: ["uploadId": uploadID],
-      body: Bytes("<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>".utf8))
+      body: Bytes("<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>".utf8),
+      stallTimeout: Self.completionStallTimeout)
     do throws(TargetError) {
       guard let response = try client.create(request) else { return }
       guard XMLElement.root(of: response.body)?.name == "CompleteMultipartUploadResult" else {
