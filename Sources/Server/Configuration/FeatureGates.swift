@@ -1,6 +1,6 @@
 import ApusBase
 
-/// The feature gates of etcd 3.7 and which of them are on.
+/// The feature gates of etcd 3.7 and 3.8, and which of them are on.
 public struct FeatureGates: Sendable, Equatable {
   public enum Gate: String, Sendable, CaseIterable {
     case stopGRPCServiceOnDefrag = "StopGRPCServiceOnDefrag"
@@ -12,12 +12,13 @@ public struct FeatureGates: Sendable, Equatable {
     case setMemberLocalAddr = "SetMemberLocalAddr"
     case fastLeaseKeepAlive = "FastLeaseKeepAlive"
     case priorityRequest = "PriorityRequest"
+    case nonBlockingDefrag = "NonBlockingDefrag"
     case allAlpha = "AllAlpha"
     case allBeta = "AllBeta"
 
     public var isBeta: Bool {
       switch self {
-      case .txnModeWriteWithSharedBuffer, .fastLeaseKeepAlive, .allBeta: true
+      case .txnModeWriteWithSharedBuffer, .fastLeaseKeepAlive, .nonBlockingDefrag, .allBeta: true
       default: false
       }
     }
@@ -31,7 +32,7 @@ public struct FeatureGates: Sendable, Equatable {
     public var support: FlagSpec.Support {
       switch self {
       // Checkpoints that are in the log are in the store's file, too: with or without the gate.
-      case .txnModeWriteWithSharedBuffer, .priorityRequest,
+      case .txnModeWriteWithSharedBuffer, .priorityRequest, .nonBlockingDefrag,
         .leaseCheckpointPersist, .allAlpha, .allBeta:
         .accepted
       case .initialCorruptCheck, .compactHashCheck, .leaseCheckpoint, .fastLeaseKeepAlive,

@@ -80,6 +80,7 @@ extension FlagTable {
       name: "discovery-proxy",
       meaning: .refusedUnless(
         [""], kind: .text, reason: "v2 discovery is not supported", onlyWithoutData: true)),
+    RetiredFlag(name: "next-cluster-version-compatible", meaning: .ignored(.bool)),
     RetiredFlag(name: "debug", meaning: .debugLevel),
     RetiredFlag(name: "log-output", meaning: .renamed("log-outputs")),
     RetiredFlag(name: "log-package-levels", meaning: .ignored(.text)),

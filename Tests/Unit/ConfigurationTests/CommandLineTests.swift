@@ -161,6 +161,15 @@ import Testing
       ])
   }
 
+  @Test(arguments: [true, false])
+  func settingsOfOtherReleasesAreAccepted(_ isOn: Bool) throws {
+    let (configuration, records) = try configuration([
+      "--feature-gates=NonBlockingDefrag=\(isOn)", "--next-cluster-version-compatible",
+    ])
+    #expect(configuration.featureGates.isEnabled(.nonBlockingDefrag) == isOn)
+    #expect(records.contains { $0.text("flag") == "next-cluster-version-compatible" })
+  }
+
   @Test func retiredSpellingsAreMappedWithAWarning() throws {
     let (configuration, records) = try configuration([
       "--experimental-watch-progress-notify-interval=5s", "--debug", "--enable-v2",
