@@ -162,6 +162,7 @@ public struct StoreStatus: Sendable {
   public var space: StoreSpace
   public var alarms: [AlarmSet.Alarm]
   public var membership: Membership
+  /// See ``VersionState/oldestRules``.
   public var rules: Behaviour
   public var auth: AuthState
   public var leaseCount: Int
@@ -176,6 +177,8 @@ public struct StoreStatus: Sendable {
   public var lineage = Lineage()
   /// Nil unless damaged values were found, and are still in the store.
   public var valueDamage: ValueDamage?
+  /// The latest entry that other members may have applied differently.
+  public var dispute: Dispute?
   /// Whether so many requests wait for the backend writer that new calls must be refused.
   public var isBackendBacklogged = false
   /// Whether so many changes wait for the store's disk that further writes must wait.

@@ -1,6 +1,7 @@
 // Whether everybody is there and agrees.
 
 import ApusBase
+import ApusCompatibility
 
 extension Checkup {
   /// What the leader still takes as caught up: etcd refuses writes when more has to be applied.
@@ -251,17 +252,23 @@ extension Checkup {
     }
     let unknown = figures.members.filter { $0.answer == nil }
     if !unknown.isEmpty { outcome.unseen = ["the version of \(unknown.labels)"] }
-    if Set(known.map(\.answer?.version)).count > 1 || Set(known.compactMap(\.apusVersion)).count > 1
-    {
+    let listed = known.map { "\($0.label) \(version(of: $0))" }.joined(separator: ", ")
+    // The patch that Apus reports is only the newest one that it was compared with.
+    let differences: [[String?]] = [
+      known.map { $0.answer.flatMap { Release($0.version)?.minorText } },
+      known.filter { $0.apusVersion == nil }.map(\.answer?.version),
+      known.compactMap(\.apusVersion),
+    ]
+    if differences.contains(where: { Set($0).count > 1 }) {
       outcome.warn(
-        "versions differ: "
-          + known.map { "\($0.label) \(version(of: $0))" }.joined(separator: ", "),
+        "versions differ: \(listed)",
         "finish the upgrade; features of the newer version stay disabled until then")
-    } else {
-      let isUniform = known.allSatisfy { $0.apusVersion == first.apusVersion }
+    } else if known.allSatisfy({ version(of: $0) == version(of: first) }) {
       outcome.seen =
-        (unknown.isEmpty ? "all members report" : "the members that report have") + " version "
-        + (isUniform ? version(of: first) : first.answer?.version ?? "")
+        (unknown.isEmpty ? "all members report" : "the members that report have")
+        + " version \(version(of: first))"
+    } else {
+      outcome.seen = "the minor versions are equal: \(listed)"
     }
     return outcome
   }

@@ -12,11 +12,14 @@ extension Checkup {
 
   static func integrity(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("integrity")
+    checkDamage(figures, &outcome)
+    compareMembers(figures, &outcome)
+    return outcome
+  }
+
+  private static func checkDamage(_ figures: ClusterFigures, _ outcome: inout Outcome) {
     let reports = figures.reports.filter { $0.metrics["apus_store_damaged"] != nil }
-    guard !reports.isEmpty else {
-      outcome.unseen = ["no member reports on its data"]
-      return outcome
-    }
+    guard !reports.isEmpty else { return outcome.unseen = ["no member reports on its data"] }
     var seen = ["no damage is known"]
     // A member that has never finished a scrub reports 0.
     let scrubs = reports.map { $0.metrics["apus_scrub_last_completed_timestamp_seconds"] ?? 0 }
@@ -37,15 +40,7 @@ extension Checkup {
         outcome.warn(text, "repeated damage points to failing hardware; check its disk and memory")
       }
     }
-    let witnesses = reports.filter { $0.metrics.isSet("apus_hash_mismatch") }.map(\.name)
-    if !witnesses.isEmpty {
-      outcome.warn(
-        "the members' data differs, according to \(witnesses.joined(separator: ", "))",
-        "a member that differs from a majority repairs itself; if this lasts, compare the members "
-          + "with apusctl endpoint hashkv --cluster")
-    }
     outcome.seen = seen.joined(separator: "; ")
-    return outcome
   }
 
   private static func checkDamage(of name: String, _ metrics: Metrics, _ outcome: inout Outcome) {

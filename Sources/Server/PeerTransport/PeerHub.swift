@@ -89,7 +89,7 @@ final class PeerHub {
     self.post = post
     router = PeerRouter(id: configuration.id, clusterID: configuration.clusterID)
     clusterHeaders = [HTTPField("X-Etcd-Cluster-ID", configuration.clusterID.hex)]
-    answerHeaders = clusterHeaders + [HTTPField("X-Server-Version", Release.own.description)]
+    answerHeaders = clusterHeaders + [HTTPField("X-Server-Version", Release.ownRules.description)]
     peerVersionMin = configuration.peerVersionMin
     requireVersion()
   }
@@ -100,7 +100,7 @@ final class PeerHub {
     router.peerVersionMin = excludesOlderPeers ? .ownVersion : peerVersionMin
     raftHeaders = [
       HTTPField("X-Server-From", configuration.id.hex),
-      HTTPField("X-Server-Version", Release.own.description),
+      HTTPField("X-Server-Version", Release.ownRules.description),
       HTTPField("X-Min-Cluster-Version", router.peerVersionMin.description),
       HTTPField("X-Etcd-Cluster-ID", configuration.clusterID.hex),
       HTTPField("X-PeerURLs", configuration.advertisedURLs.joined(separator: ",")),

@@ -35,15 +35,26 @@ public struct AlarmSet: Sendable {
 
   /// Ascending.
   public private(set) var alarms: [Alarm] = []
-  /// The one kind that members before 3.6 go by: what was raised last takes the place of what was in force, and
-  /// with the end of either kind nothing is, whatever is still listed. After a start it is the graver one.
+  /// The one kind that etcd before 3.6 enforces. The kind that was raised last replaces the other,
+  /// and when either kind ends, none is enforced. After a start, it is the graver one.
   public private(set) var onlyKind = Etcdserverpb_AlarmType.none
+  /// Whether an etcd that has restarted may enforce another kind than one that has not.
+  private(set) var isAmbiguous = false
 
   public init() {}
 
   public init(_ alarms: [Alarm]) {
     self.alarms = alarms.sorted()
-    onlyKind = Self.stopping.first { contains($0) } ?? .none
+    enforceGravest()
+  }
+
+  mutating func enforceGravest() { onlyKind = gravest }
+
+  private var gravest: Etcdserverpb_AlarmType { Self.stopping.first { contains($0) } ?? .none }
+
+  private mutating func enforceOnly(_ kind: Etcdserverpb_AlarmType) {
+    onlyKind = kind
+    isAmbiguous = kind != gravest
   }
 
   /// Kinds that keep clients from writing, the graver one first.
@@ -60,9 +71,10 @@ public struct AlarmSet: Sendable {
   /// - Returns: false if the alarm was raised already.
   public mutating func raise(_ alarm: Alarm) -> Bool {
     guard !alarms.contains(alarm) else { return false }
-    if Self.stopping.contains(alarm.kind), !contains(alarm.kind) { onlyKind = alarm.kind }
+    let isFirst = !contains(alarm.kind)
     alarms.append(alarm)
     alarms.sort()
+    if isFirst, Self.stopping.contains(alarm.kind) { enforceOnly(alarm.kind) }
     return true
   }
 
@@ -70,7 +82,7 @@ public struct AlarmSet: Sendable {
   public mutating func clear(_ alarm: Alarm) -> Bool {
     guard let position = alarms.firstIndex(of: alarm) else { return false }
     alarms.remove(at: position)
-    if Self.stopping.contains(alarm.kind), !contains(alarm.kind) { onlyKind = .none }
+    if Self.stopping.contains(alarm.kind), !contains(alarm.kind) { enforceOnly(.none) }
     return true
   }
 }

@@ -19,7 +19,7 @@ public struct AuthCaller: Equatable, Sendable {
   /// The revision of users and roles that the caller's identity was established under; 0 = nobody.
   public var revision: UInt64
   public let proof: Proof
-  /// Nobody asks for this caller's rights.
+  /// Its permissions are not checked. Only the replay of an older backup has such callers.
   public private(set) var isTrusted = false
 
   public init(name: AuthName, revision: UInt64, proof: Proof = .revision) {

@@ -68,6 +68,7 @@ final class StoreOutput {
     // The status goes first, so that it is never older than a reply that a client has received.
     var current = Self.status(store, watches, hashes, space)
     current.valueDamage = damage.values
+    current.dispute = store.machine.dispute
     current.isBackendBacklogged = store.gate.isBacklogged
     current.lacksDiskSpace = store.lacksDiskSpace
     current.isWriteBufferFull = committer.isBufferFull
@@ -99,7 +100,8 @@ final class StoreOutput {
       revision: store.machine.kv.currentRevision, compactRevision: store.machine.kv.compactRevision,
       sizeBytes: sizes.file, sizeInUseBytes: sizes.inUse, space: space.status,
       alarms: store.machine.alarms.alarms, membership: store.machine.membership,
-      rules: store.machine.rules, auth: store.machine.auth, leaseCount: store.machine.lessor.count,
+      rules: store.machine.oldestRules, auth: store.machine.auth,
+      leaseCount: store.machine.lessor.count,
       leaseOwners: store.machine.lessor.owners,
       keyCount: store.machine.kv.index.liveCount, readViews: store.backend.openViews,
       watch: watches.statistics, compactionHashes: hashes.taken,

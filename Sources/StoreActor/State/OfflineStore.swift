@@ -24,8 +24,9 @@ public final class OfflineStore {
   /// The lease that the last entry ended.
   public var revokedLease: LeaseID? { output.revokedLease }
 
-  /// Sets the two flags of a member that decide what an entry does.
-  public func adopt(maxLearners: Int, leaseTTLMin: Int64) {
+  /// Sets the properties of a member that decide what an entry does.
+  public func adopt(maxLearners: Int, leaseTTLMin: Int64, imitatesOldestEtcd: Bool) {
+    machine.settings.imitatesOldestEtcd = imitatesOldestEtcd
     machine.settings.maxLearners = maxLearners
     machine.lessor.ttlMin = leaseTTLMin
   }

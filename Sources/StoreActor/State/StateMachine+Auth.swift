@@ -83,10 +83,11 @@ extension StateMachine {
   ) throws -> Bytes {
     let request = try AuthRequest(body)
     let (rules, term) = (rules, appliedTerm)
+    if kind == .authUserAdd || kind == .authUserChangePassword {
+      noteDispute(.longPassword) { try $0.checkLength(ofPassword: request[2]) }
+    }
     let hash = { (password: Bytes) throws(EtcdError) -> Bytes in
-      if rules.refusesLongPasswords, password.count > Bcrypt.passwordBytesMax {
-        throw .passwordTooLong
-      }
+      try rules.checkLength(ofPassword: password)
       return Bcrypt.hash(logged: password, index: index, term: term)
     }
     switch kind {
@@ -139,8 +140,11 @@ extension StateMachine {
       return try Etcdserverpb_AuthRoleDeleteResponse.with { $0.header = header() }
         .serializedBytes()
     case .authRoleGrantPermission:
-      try auth.grantPermission(
-        try request.message(2), toRole: request.name(1), rules: rules, &output.writes)
+      let permission: Authpb_Permission? = try request.message(2)
+      noteDispute(.emptyPermission) {
+        if $0.refusesEmptyPermissions, let permission { try AuthState.checkRange(permission) }
+      }
+      try auth.grantPermission(permission, toRole: request.name(1), rules: rules, &output.writes)
       return try Etcdserverpb_AuthRoleGrantPermissionResponse.with { $0.header = header() }
         .serializedBytes()
     case .authRoleRevokePermission:
@@ -155,5 +159,11 @@ extension StateMachine {
       }.serializedBytes()
     default: preconditionFailure("\(kind) is no request about roles")
     }
+  }
+}
+
+extension Behaviour {
+  fileprivate func checkLength(ofPassword password: Bytes) throws(EtcdError) {
+    if refusesLongPasswords, password.count > Bcrypt.passwordBytesMax { throw .passwordTooLong }
   }
 }

@@ -56,9 +56,7 @@ extension StateMachine {
       let request = try txnDecoder.decode(data, at: payload)
       let cost = QuotaCost.bytes(request, countsNested: rules.countsNestedPuts)
       return try spending(Int64(cost), hasSpace, &output) { machine, output in
-        if machine.auth.isEnabled {
-          try machine.auth.checkTxn(caller, request, machine.lessor, rules: machine.rules)
-        }
+        if machine.auth.isEnabled { try machine.checkPermissions(of: caller, for: request) }
         let path = machine.kv.decide(request)
         let result = try machine.applyTxn(path, isOwn: isOwn, output: &output)
         machine.counts.count(path)
@@ -79,6 +77,16 @@ extension StateMachine {
       counts.revokes += 1
       return .message(try applyRevoke(body, caller, output: &output))
     default: preconditionFailure("\(kind) is no data request")
+    }
+  }
+
+  /// Every release permits what the newest permits, so an ordinary transaction is checked once.
+  private mutating func checkPermissions(of caller: AuthCaller, for txn: Txn) throws(EtcdError) {
+    do { try auth.checkTxn(caller, txn, lessor) } catch {
+      noteDispute(.transactionPermissions) { [auth, lessor] in
+        try auth.checkTxn(caller, txn, lessor, rules: $0)
+      }
+      try auth.checkTxn(caller, txn, lessor, rules: rules)
     }
   }
 
@@ -204,6 +212,11 @@ extension StateMachine {
     _ body: Bytes, _ caller: AuthCaller, output: inout ApplyOutput
   ) throws -> Bytes {
     let request = try Etcdserverpb_LeaseRevokeRequest(serializedBytes: body)
+    if auth.isEnabled, caller.revision < auth.revision {
+      noteDispute(.outdatedLogin) { [auth, lessor] in
+        try auth.checkLease(caller, .write, request.id, lessor, rules: $0)
+      }
+    }
     try auth.checkLease(caller, .write, request.id, lessor, rules: rules)
     let revocation = try lessor.revoke(request.id)
     kv.revokeKeys(revocation.keys, effects: &output.effects)

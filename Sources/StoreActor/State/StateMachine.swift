@@ -103,6 +103,9 @@ public struct StateMachine<Records: RecordStore> {
     public var everAdded: Set<MemberID>?
     /// The value of ``BackendKey/walTie``, which the first commit after each load stores.
     public var walTie: Bytes?
+    /// Set to replay the backups of Apus up to 0.7.0. Those releases applied whatever the oldest
+    /// etcd might have applied, and skipped permission checks during an alarm as it did.
+    public var imitatesOldestEtcd = false
 
     public init(
       member: MemberID, cluster: ClusterID, maxLearners: Int, everAdded: Set<MemberID>? = nil
@@ -126,16 +129,17 @@ public struct StateMachine<Records: RecordStore> {
     }
   }
 
-  public internal(set) var settings: Settings
+  public internal(set) var settings: Settings { didSet { deriveRules() } }
   public var kv: KeyValueMachine<Records>
   public var lessor: Lessor
   public internal(set) var alarms: AlarmSet
-  public internal(set) var membership: Membership {
-    didSet { rules = membership.versions.applyRules }
-  }
+  public internal(set) var membership: Membership { didSet { deriveRules() } }
   public internal(set) var auth: AuthState
-  /// Derived from `membership`.
-  private(set) var rules: Behaviour
+  /// ``VersionState/applyRules`` and ``VersionState/oldestRules``, which every entry needs.
+  private(set) var rules = Behaviour.complete
+  private(set) var oldestRules = Behaviour.complete
+  /// The latest one that this process has met. It is not part of the replicated state.
+  public internal(set) var dispute: Dispute?
   /// The last entry applied, and its term.
   public private(set) var applied: LogIndex
   public private(set) var appliedTerm: Term { didSet { responseEncoder.raftTerm = appliedTerm } }
@@ -157,7 +161,6 @@ public struct StateMachine<Records: RecordStore> {
     self.lessor = lessor
     self.alarms = alarms
     self.membership = membership
-    rules = membership.versions.applyRules
     self.auth = auth
     self.applied = applied
     self.appliedTerm = appliedTerm
@@ -165,6 +168,12 @@ public struct StateMachine<Records: RecordStore> {
     responseEncoder = ResponseEncoder(
       clusterID: settings.cluster, memberID: settings.member, raftTerm: appliedTerm)
     callerBits = settings.member & 0xffff
+    deriveRules()
+  }
+
+  private mutating func deriveRules() {
+    oldestRules = membership.versions.oldestRules
+    rules = settings.imitatesOldestEtcd ? oldestRules : membership.versions.applyRules
   }
 
   /// Applies the next entry.
@@ -242,6 +251,9 @@ public struct StateMachine<Records: RecordStore> {
         output.failure = error
         output.deferred = nil
       }
+      if output.failure != nil || !alarms.alarms.isEmpty {
+        noteDispute(about: envelope, in: entry, failure: output.failure)
+      }
       if output.deferred != nil {
         output.deferred?.id = envelope.requestID
       } else {
@@ -288,6 +300,7 @@ public struct StateMachine<Records: RecordStore> {
     case .alarm: return .message(try applyAlarm(body, output: &output))
     case .clusterVersionSet, .clusterMemberAttributesSet, .downgradeInfoSet:
       if try membership.apply(kind, body) { storeMembership(output: &output) }
+      if kind == .clusterMemberAttributesSet { memberAnnounced() }
       return .message([])
     case .downgradeVersionTest: return .message([])
     case .authEnable, .authDisable, .authenticate, .authStatus, .authUserAdd, .authUserDelete,
@@ -298,16 +311,19 @@ public struct StateMachine<Records: RecordStore> {
     }
   }
 
-  /// Returns the user who proposed the entry, marked as trusted if older etcd releases would skip
-  /// the permission check. Reads are always checked, because they cannot make members diverge.
+  /// Returns the user who proposed the entry.
   private func caller(
     of envelope: InternalRequestEnvelope, _ kind: InternalRequestEnvelope.Kind
   ) -> AuthCaller {
     let caller = envelope.caller
-    guard auth.isEnabled, rules.forgetsRightsUnderAlarm, alarms.onlyKind != .none else {
-      return caller
-    }
+    guard settings.imitatesOldestEtcd, rules.maySkipPermissionsUnderAlarm, alarms.onlyKind != .none
+    else { return caller }
     return kind.onlyReads ? caller : caller.trusted
+  }
+
+  /// A member announces itself at each start, after which it enforces the graver of its alarms.
+  private mutating func memberAnnounced() {
+    if !settings.imitatesOldestEtcd { alarms.enforceGravest() }
   }
 
   func isInForce(_ alarm: Etcdserverpb_AlarmType) -> Bool {
@@ -347,6 +363,7 @@ public struct StateMachine<Records: RecordStore> {
   /// to the key-value store and are passed over, as etcd does.
   private mutating func applyLegacy(_ request: LegacyRequest, output: inout ApplyOutput) {
     if membership.apply(request) { storeMembership(output: &output) }
+    if case .memberAttributes = request.target { memberAnnounced() }
     reply(request.id, .message([]), output: &output)
   }
 
@@ -358,7 +375,7 @@ public struct StateMachine<Records: RecordStore> {
 }
 
 extension InternalRequestEnvelope.Kind {
-  fileprivate var onlyReads: Bool {
+  public var onlyReads: Bool {
     switch self {
     case .range, .authStatus, .authUserGet, .authUserList, .authRoleGet, .authRoleList: true
     default: false

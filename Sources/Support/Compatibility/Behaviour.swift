@@ -1,8 +1,13 @@
 // What each release of etcd does differently. Support for a new release begins in this file.
 
 extension Release {
-  /// The release whose behaviour Apus has, and which it reports to clients and peers.
-  public static let own = Release(3, 7, 1)
+  /// The release whose behaviour Apus has, and which it reports to clients.
+  public static let own = Release(3, 7, 5)
+  /// The first release that applies entries as ``own`` does. Apus states this one to its peers, so
+  /// that members of different Apus releases do not take each other for etcd.
+  public static let ownRules = Release(3, 7, 1)
+  /// The newest patch of each minor release whose source was compared with ``Behaviour``.
+  static let newestChecked = [Release(3, 4, 45), Release(3, 5, 37), Release(3, 6, 18), own]
   /// The version of a cluster or a store of that release.
   public static let ownVersion = own.withoutPatch
   /// The cluster version that a leader sets while a founder is missing. Every release takes part at it.
@@ -15,6 +20,9 @@ extension Release {
   public static let oldestWayBack = Release(3, 5)
 
   public var behaviour: Behaviour { Behaviour(self) }
+
+  /// The newest checked patch of this minor release, or this release if there is none.
+  var checkedPatch: Release { Self.newestChecked.first { $0.withoutPatch == withoutPatch } ?? self }
 }
 
 /// What one release does where releases differ.
@@ -24,8 +32,10 @@ public struct Behaviour: Hashable, Sendable {
 
   /// If alarms of two kinds are raised, only one kind is enforced.
   public let heedsOneAlarm: Bool
-  /// Permission checks are skipped while an alarm that was raised since startup is active.
-  public let forgetsRightsUnderAlarm: Bool
+  /// A member may skip permission checks during an alarm. etcd before 3.5.36 does so until it restarts
+  /// (etcd#22386), and Apus 0.7.0 under the rules of any 3.5. Apus cannot know whether a member
+  /// has, so it always checks, and proposes no request that it would refuse.
+  public let maySkipPermissionsUnderAlarm: Bool
   /// An alarm of an unknown kind makes a member of 3.5 exit, which a cluster of 3.4 may have.
   public let endsAtUnknownAlarms: Bool
   /// Permissions are also checked in nested transactions.
@@ -77,7 +87,7 @@ public struct Behaviour: Hashable, Sendable {
       return (release.major, release.minor, release.patch) >= first ?? firsts[firsts.count - 1]
     }
     heedsOneAlarm = !since((3, 6, 0))
-    forgetsRightsUnderAlarm = !since((3, 6, 0))
+    maySkipPermissionsUnderAlarm = !since((3, 6, 0))
     endsAtUnknownAlarms = !since((3, 6, 0))
     guardsNestedTxns = since((3, 4, 42), (3, 5, 28), (3, 6, 9))
     guardsPutsInTxns = since((3, 4, 44), (3, 5, 30), (3, 6, 11))

@@ -11,7 +11,7 @@ public struct VersionAnswer: Hashable, Sendable {
     (self.server, self.clusterVersion) = (server, clusterVersion)
   }
 
-  var isEtcd: Bool { isNewestEtcd || server.release ?? .own != .own }
+  var isEtcd: Bool { isNewestEtcd || server.release ?? .ownRules != .ownRules }
 }
 
 /// Each peer's latest answer, and what follows from those answers.
@@ -38,7 +38,7 @@ struct PeerVersions {
     var current: ReportedVersion? { !isAwaited && askedAt == endedQuestion ? answer?.server : nil }
   }
 
-  var own = ReportedVersion.release(.own)
+  var own = ReportedVersion.release(.ownRules)
   var leader: MemberID = 0
   var state = VersionState()
   /// All other members.

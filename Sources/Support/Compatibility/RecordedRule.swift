@@ -34,7 +34,7 @@ public enum RecordedRule: Hashable, Sendable {
   }
 
   /// No member is older than Apus.
-  public static let newest = RecordedRule.oldest(.own)
+  public static let newest = RecordedRule.oldest(.ownRules)
 
   /// The rule of a cluster whose members report this, for a joiner that has yet to see the log.
   public init?(assumedFrom reports: [ReportedVersion]) {
@@ -83,9 +83,16 @@ public enum RecordedRule: Hashable, Sendable {
     (version, release) < (other.version, other.release)
   }
 
-  var applyRules: Behaviour {
+  /// The behaviour that the table gives the recorded release.
+  var behaviour: Behaviour {
     var rules = release.behaviour
     if release.needsMark, presence != .present { rules.guardsNestedTxns = true }
     return rules
+  }
+
+  /// A patch that is newer than the table may have closed any gap that its predecessors had. So
+  /// beside it, Apus refuses whatever its own release refuses.
+  var applyRules: Behaviour {
+    presence != nil && release > release.checkedPatch ? .complete : behaviour
   }
 }

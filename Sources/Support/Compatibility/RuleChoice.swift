@@ -25,11 +25,11 @@ struct RuleChoice {
   private var releases: [Release] { reports.compactMap(\.release) }
 
   private var replacement: RecordedRule? {
-    let etcd = releases.filter { $0 != .own }.min()
+    let etcd = releases.filter { $0 != .ownRules }.min()
     if let version = state.decidedVersion, reports.contains(.holding(version)) {
       return replacement(heldAt: version, beside: etcd ?? (hasNewestEtcd ? releases.first : nil))
     }
-    guard let etcd, etcd < .own else { return isRecordOutdated ? .newest : nil }
+    guard let etcd, etcd < .ownRules else { return isRecordOutdated ? .newest : nil }
     let (seen, old) = (RecordedRule.oldest(etcd), state.rule ?? .newest)
     return isComplete || old.presence == .left || seen.isOlder(than: old) ? seen : nil
   }
@@ -53,7 +53,7 @@ struct RuleChoice {
   private var isRecordOutdated: Bool {
     guard let old = state.rule, old.version < .ownVersion else { return false }
     // Another member may still reach an older etcd, and would record it again.
-    let areAllNewest = isComplete && reports.allSatisfy { $0 == .release(.own) }
+    let areAllNewest = isComplete && reports.allSatisfy { $0 == .release(.ownRules) }
     guard state.decidedVersion == nil else { return areAllNewest && state.excludesOlderReleases }
     return areAllNewest || hasNewestEtcd && old.release.behaviour.makesLegacyAnnouncements
   }

@@ -18,7 +18,7 @@ public struct VersionCore {
     public var members: [MemberID] = []
     public var versions = VersionState()
     /// What it reports at `/version`.
-    public var own = ReportedVersion.release(.own)
+    public var own = ReportedVersion.release(.ownRules)
     public var leader: MemberID = 0
     /// False for a leader that is still replaying its log, which may hold a later cluster version.
     public var isCurrentLeader = false

@@ -43,13 +43,18 @@ public struct VersionState: Hashable, Sendable {
   /// Whether that release of etcd starts in this cluster (`MustDetectDowngrade` in etcdserver).
   public func admits(_ release: Release) -> Bool { decidedVersion ?? release <= release }
 
-  /// The behaviour of the oldest member's release if that is known, and otherwise of the cluster version.
-  public var applyRules: Behaviour { ruleInForce.applyRules }
+  /// The rules by which Apus applies entries: those of the oldest member's release. If only the
+  /// cluster version is known, as at a takeover, they are those of its newest patch, so that Apus
+  /// applies nothing that etcd may have refused.
+  public var applyRules: Behaviour { ruleInForce(otherwise: \.checkedPatch).applyRules }
+
+  /// What the oldest member may do. A proposer makes up for the checks that this lacks.
+  public var oldestRules: Behaviour { ruleInForce().behaviour }
 
   /// The oldest etcd that may be a member; nil if none is known. Rules that are kept only for the
   /// way back do not count.
   public var oldestEtcd: Release? {
-    let rule = ruleInForce
+    let rule = ruleInForce()
     return rule == .newest || rule.presence ?? .left == .left ? nil : rule.release
   }
 
@@ -64,10 +69,11 @@ public struct VersionState: Hashable, Sendable {
     oldestEtcd?.behaviour.allowsOneLearner == true ? min(flag, 1) : flag
   }
 
-  private var ruleInForce: RecordedRule {
+  /// - Parameter patch: the release to assume for a cluster version that has no record.
+  private func ruleInForce(otherwise patch: (Release) -> Release = \.self) -> RecordedRule {
     guard let decidedVersion else { return rule ?? .newest }
     // The record may predate an upgrade, so it counts only if it matches the cluster version.
     if let rule, rule.version == decidedVersion.withoutPatch { return rule }
-    return decidedVersion < .ownVersion ? .oldest(decidedVersion) : .newest
+    return decidedVersion < .ownVersion ? .oldest(patch(decidedVersion)) : .newest
   }
 }

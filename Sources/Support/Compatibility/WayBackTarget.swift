@@ -24,10 +24,10 @@ public enum WayBackTarget: Hashable, Sendable {
   /// The version that this member reports to its peers. Every leader, also one of etcd, keeps the
   /// cluster version at or below the lowest of these.
   public func reportedVersion(in state: VersionState) -> ReportedVersion {
-    guard let ceiling = ceiling(in: state) else { return .release(.own) }
+    guard let ceiling = ceiling(in: state) else { return .release(.ownRules) }
     // etcd lowers the cluster version in a downgrade only if no member is below the present one.
     let version = max(ceiling, state.decidedVersion ?? ceiling).withoutPatch
-    return version < .ownVersion ? .holding(version) : .release(.own)
+    return version < .ownVersion ? .holding(version) : .release(.ownRules)
   }
 
   private func ceiling(in state: VersionState) -> Release? {

@@ -157,7 +157,7 @@ private func run(
   @Test func wordsWithoutACluster() async {
     #expect(
       await run("version").out
-        == "etcdctl version: 3.7.1\nAPI version: 3.7\n\(ProductVersion.summary)\n")
+        == "etcdctl version: 3.7.5\nAPI version: 3.7\n\(ProductVersion.summary)\n")
     #expect(
       await run("options").out.hasPrefix("All commands accept these flags:\n\n"))
     let help = await run("help", "get")

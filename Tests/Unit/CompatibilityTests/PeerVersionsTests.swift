@@ -26,7 +26,7 @@ import Testing
   @Test(arguments: [nil, "3.0.0", "3.5.0"])
   func aFounderOf34MayBeHiddenUntilTheClusterHasAVersion(version: String?) {
     found(version: version)
-    answer(2, .own, askedAt: 1)
+    answer(2, .ownRules, askedAt: 1)
     answer(3, nil, askedAt: 1)
     #expect(versions.mayHaveEtcd34 == (version != "3.5.0") && !versions.hasEtcd34)
   }
@@ -36,22 +36,22 @@ import Testing
     answer(2, Release(3, 4, 23), askedAt: 1)
     #expect(versions.isUndecided)
     answer(2, nil, askedAt: 2)
-    answer(3, .own, askedAt: 1)
+    answer(3, .ownRules, askedAt: 1)
     #expect(!versions.isUndecided && versions.hasEtcd34)
     #expect(versions.versionChange == .clusterVersion(Release(3, 0)))
   }
 
   @Test func theVersionRisesOnlyOnAnswersThatAreStillTrue() {
     found(version: "3.5.0")
-    answer(2, .own, askedAt: 1)
+    answer(2, .ownRules, askedAt: 1)
     versions.peers[2]?.changedAt = Instant(nanoseconds: 3)
-    answer(3, .own, askedAt: 4)
+    answer(3, .ownRules, askedAt: 4)
     #expect(versions.versionChange == nil)
     answer(2, nil, askedAt: 4)
     #expect(versions.versionChange == nil)
     answer(2, Release(3, 6, 1), askedAt: 5)
     // The response to an older question arrives last.
-    answer(2, .own, askedAt: 2)
+    answer(2, .ownRules, askedAt: 2)
     #expect(versions.versionChange == .clusterVersion(Release(3, 6)))
   }
 
@@ -60,9 +60,9 @@ import Testing
   ) {
     found(version: "3.5.0", oldest: Release(3, 5, 1), hasLeft ? .left : .unstated)
     versions.own = .holding(Release(3, 5))
-    answer(3, .own, askedAt: 1, isEtcd: true)
+    answer(3, .ownRules, askedAt: 1, isEtcd: true)
     #expect(versions.ruleToRecord(since: .zero) == (hasLeft ? RecordedRule("3.5.7001") : nil))
-    versions.own = .release(.own)
+    versions.own = .release(.ownRules)
     answer(3, Release(3, 5, 30), askedAt: 2)
     let expected = hasLeft ? RecordedRule("3.5.30") : nil
     #expect(versions.ruleToRecord(since: .zero) == expected)
@@ -74,9 +74,9 @@ import Testing
     versions.leader = 2
     answer(3, etcd, askedAt: 1)
     #expect(versions.ruleToRecord(since: .zero) == nil)
-    answer(2, .own, askedAt: 1)
+    answer(2, .ownRules, askedAt: 1)
     #expect(versions.ruleToRecord(since: .zero) == .oldest(etcd))
-    answer(2, .own, askedAt: 2, cluster: Release(3, 7))
+    answer(2, .ownRules, askedAt: 2, cluster: Release(3, 7))
     #expect(versions.ruleToRecord(since: .zero) == nil)
     found(version: "3.7.0")
     #expect(versions.ruleToRecord(since: .zero) == nil)
@@ -86,7 +86,7 @@ import Testing
 
   @Test func aLostVersionComesOnlyFromACurrentAnswerOfTheLeader() {
     found(version: nil)
-    answer(2, .own, askedAt: 1, cluster: Release(3, 7))
+    answer(2, .ownRules, askedAt: 1, cluster: Release(3, 7))
     #expect(versions.lostVersion == nil)
     versions.leader = 2
     #expect(versions.lostVersion == .clusterVersion(Release(3, 7)))
@@ -100,7 +100,7 @@ import Testing
   @Test func anyConnectedPeerShowsThatTheVersionIsLostUnlessAnotherContradictsIt() {
     found(version: nil)
     versions.leader = 1
-    answer(2, .own, askedAt: 1, cluster: Release(3, 7))
+    answer(2, .ownRules, askedAt: 1, cluster: Release(3, 7))
     answer(3, Release(3, 6, 5), askedAt: 1)
     #expect(!versions.isVersionLost && versions.versionChange == .clusterVersion(Release(3, 6)))
     versions.peers[2]?.hasConnected = true
@@ -124,32 +124,32 @@ import Testing
     found(version: "3.0.0", oldest: Release(3, 5, 1))
     versions.proposedRule = RecordedRule("3.5.1")
     #expect(versions.ruleToRepeat == nil)
-    answer(2, .own, askedAt: 1)
+    answer(2, .ownRules, askedAt: 1)
     #expect(versions.isUndecided && versions.ruleToRepeat == RecordedRule("3.5.1"))
   }
 
   @Test(arguments: ["3.5.0", "3.7.0"]) func theRuleIsRepeatedAfterATakeover(version: String) {
     found(version: version, oldest: Release(3, 5, 30))
-    answer(2, .own, askedAt: 1, isEtcd: true)
+    answer(2, .ownRules, askedAt: 1, isEtcd: true)
     #expect(versions.ruleToRepeat == nil, "the silent member may be an older etcd")
-    answer(3, .own, askedAt: 1)
+    answer(3, .ownRules, askedAt: 1)
     #expect((versions.ruleToRepeat != nil) == (version == "3.5.0"), "a start may be a takeover")
     versions.mayHaveTakeover = false
-    answer(2, .own, askedAt: 2, isEtcd: true)
+    answer(2, .ownRules, askedAt: 2, isEtcd: true)
     #expect(versions.ruleToRepeat == nil)
-    answer(2, .own, askedAt: 3)
+    answer(2, .ownRules, askedAt: 3)
     #expect(versions.ruleToRepeat == (version == "3.5.0" ? versions.state.rule : nil))
   }
 
   @Test func anOlderReleaseThatAnotherMemberRecordsAgainStays() {
     found(version: "3.0.0", oldest: Release(3, 5, 1))
-    answer(2, .own, askedAt: 1, isEtcd: true)
+    answer(2, .ownRules, askedAt: 1, isEtcd: true)
     versions.proposedRule = versions.ruleToRecord(since: .zero)
     #expect(versions.proposedRule == .newest)
-    answer(2, .own, askedAt: 2, isEtcd: true)
+    answer(2, .ownRules, askedAt: 2, isEtcd: true)
     #expect(versions.ruleToRecord(since: .zero) == nil && versions.ruleToRepeat == nil)
     versions.peers[2]?.changedAt = Instant(nanoseconds: 3)
-    answer(2, .own, askedAt: 3, isEtcd: true)
+    answer(2, .ownRules, askedAt: 3, isEtcd: true)
     #expect(versions.ruleToRecord(since: .zero) == .newest)
   }
 
@@ -158,7 +158,7 @@ import Testing
     versions.own = .holding(Release(3, 5))
     versions.ended(questionTo: 2, of: Instant(nanoseconds: 1), with: VersionAnswer(versions.own))
     answer(2, nil, askedAt: 3)
-    answer(3, .own, askedAt: 3, isEtcd: true)
+    answer(3, .ownRules, askedAt: 3, isEtcd: true)
     #expect(versions.ruleToRecord(since: .zero) == RecordedRule("3.5.7001"))
     #expect(versions.ruleToRecord(since: Instant(nanoseconds: 2)) == nil)
   }

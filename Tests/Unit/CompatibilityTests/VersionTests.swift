@@ -111,7 +111,7 @@ extension VersionState {
   func theRulesFollowANewerEtcd(_ etcd: String, _ rule: String) {
     let ours = "3.5.999"
     let (before, after) = (cluster("3.5.0", rule: ours), cluster("3.5.0", rule: rule))
-    #expect(before.applyRules.forgetsRightsUnderAlarm && !after.applyRules.forgetsRightsUnderAlarm)
+    #expect(before.applyRules.heedsOneAlarm && !after.applyRules.heedsOneAlarm)
     #expect(before.record(among: ours, etcd, hasEtcd: true) == rule)
     #expect(after.record(among: ours, "3.5.9") == "3.5.9")
     #expect(Release(rule)?.behaviour == before.applyRules, "as release 0.4.0 reads it")
@@ -159,8 +159,23 @@ extension VersionState {
     #expect(cluster("3.0.0", rule: "3.5.9").applyRules == Release(3, 5, 9).behaviour)
     #expect(cluster("3.5.0", rule: "3.5.9").applyRules == Release(3, 5, 9).behaviour)
     // The record is older than the cluster's version. Without a mark, nested transactions are guarded.
-    #expect(cluster("3.6.0", rule: "3.5.9").applyRules == Release(3, 6, 9).behaviour)
+    #expect(cluster("3.6.0", rule: "3.5.9").oldestRules == Release(3, 6, 9).behaviour)
     #expect(cluster("3.7.0", rule: "3.5.9").applyRules == .complete)
+  }
+
+  @Test(arguments: Release.newestChecked.dropLast())
+  func anUnknownOrUncheckedPatchGetsTheStrictestRules(checked: Release) {
+    let version = "\(checked.withoutPatch)"
+    #expect(cluster(version).applyRules == checked.behaviour)
+    #expect(!cluster(version).oldestRules.guardsPutsInTxns, "so the proposer checks")
+    #expect(cluster(version, rule: "\(checked)").applyRules == checked.behaviour)
+    let later = cluster(version, rule: "\(checked.minorText).\(checked.patch + 1)")
+    #expect(later.applyRules == .complete && later.oldestRules == checked.behaviour)
+    #expect(cluster(version, rule: "\(checked.minorText).999").applyRules == checked.behaviour)
+  }
+
+  @Test func peersAreToldOfAReleaseWithTheSameRules() {
+    #expect(Release.ownRules.behaviour == Release.own.behaviour)
   }
 
   /// First patch releases, from etcd's own source.

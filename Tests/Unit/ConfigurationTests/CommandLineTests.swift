@@ -154,7 +154,7 @@ import Testing
     let exit = try refusal(["--name=x", "--version"])
     let lines = exit.standardOutput.split(separator: "\n")
     #expect(exit.exitCode == 0 && exit.standardError.isEmpty)
-    #expect(lines.first == "etcd Version: 3.7.1")
+    #expect(lines.first == "etcd Version: 3.7.5")
     #expect(
       lines.dropFirst().map { $0.prefix { $0 != ":" } } == [
         "Git SHA", "Go Version", "Go OS/Arch", "Apus Version",

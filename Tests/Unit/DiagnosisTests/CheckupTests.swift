@@ -246,6 +246,19 @@ private let cases: [Case] = [
   Case("integrity", "the members' data differs, according to m3") {
     $0.members[2] = member(3, "apus_hash_mismatch 1")
   },
+  Case("integrity", "m2 met an entry that releases of etcd apply differently") {
+    $0.members[1] = member(2, "apus_disputed_entry_index 17")
+  },
+  Case("integrity", "the keys differ after the same entries", isCritical: true) {
+    edit(&$0.members[2]) { $0.revision += 1 }
+    $0.members[2].earlierAnswer = $0.members[2].answer
+  },
+  Case("integrity", "m2 is at revision 7, m3 is at revision 8", isCritical: true) {
+    for (id, revision) in [(2, 7), (3, 8)] {
+      let line = "etcd_debugging_auth_revision \(revision)"
+      $0.members[id - 1] = member(UInt64(id), line, before: line)
+    }
+  },
   Case("backup", "the writes of the last 5 min are not in the backup") {
     backUp(&$0, "apus_backup_restorable 1\napus_backup_lag_seconds 300")
   },
@@ -517,6 +530,38 @@ private func whatIsWrongIsNamedWithItsFigure(_ wrong: Case) throws {
   let seen = checkup.outcomes.map(\.seen).joined()
   #expect(seen.contains("m1 has repaired its data 1 time, most recently 10 min ago"))
   #expect(seen.contains("the newest archived entry is 3 h old"))
+}
+
+@Test func aMemberThatLagsOrMovesDoesNotDiffer() {
+  let figures = cluster {
+    edit(&$0.members[1]) { $0.revision += 1 }
+    edit(&$0.members[2]) { ($0.appliedIndex, $0.revision) = (89_999, 79_999) }
+    $0.members[2].earlierAnswer = $0.members[2].answer
+  }
+  #expect(Checkup.integrity(figures).findings == [])
+}
+
+@Test func integrityNamesTheMembersThatWereNotCompared() {
+  let line = "apus_hash_check_last_success_timestamp_seconds \(now - 20)"
+  let outcome = Checkup.integrity(
+    cluster { $0.members[..<2] = [member(1, line), member(2, line)] })
+  #expect(outcome.seen.contains("the hashes of m1, m2 matched a majority's 20 s ago"))
+  #expect(outcome.unseen.first?.contains("keys, users and roles of m3") == true)
+}
+
+@Test func anotherPatchOfEtcdIsNoUnfinishedUpgrade() {
+  func besideEtcd(_ versions: String...) -> Outcome {
+    let figures = cluster { figures in
+      for (index, version) in versions.enumerated() {
+        edit(&figures.members[index]) { $0.version = version }
+        figures.members[index].metrics = Metrics(text: "")
+      }
+    }
+    return Checkup.versions(figures)
+  }
+  #expect(besideEtcd("3.7.9", "3.7.9").state == .ok)
+  #expect(besideEtcd("3.7.9", "3.7.2").state == .warning)
+  #expect(besideEtcd("3.6.18").state == .warning)
 }
 
 @Test func whatCannotBeSeenIsSaidAndIsNothingWrong() {

@@ -18,6 +18,7 @@ extension Segment {
     writer.field(1, UInt64(previousMark.rawValue))
     writer.field(2, signed: Int64(settings.maxLearners))
     writer.field(3, signed: settings.leaseTTLMin)
+    writer.field(9, UInt64(settings.imitatesOldestEtcd ? 0 : 1))
     for hash in hashes { writer.field(4, always: hash.encoded) }
     for batch in batches {
       for entry in batch.entries {
@@ -67,11 +68,13 @@ extension Segment {
       path: name.path, reason: "its entries are not those that its name announces")
     var reader = ProtobufReader(content)
     var (entries, time, next) = ([Entry](), ArchiveTime(0), name.first)
+    settings.imitatesOldestEtcd = true
     while let field = try reader.next() {
       switch field.number {
       case 1: previousMark = EntryMark(rawValue: UInt32(truncatingIfNeeded: try field.uint64()))
       case 2: settings.maxLearners = Int(try field.int64())
       case 3: settings.leaseTTLMin = try field.int64()
+      case 9: settings.imitatesOldestEtcd = try field.uint64() == 0
       case 4: hashes.append(try KeyValueHash(decoding: try field.buffer()))
       case 5:
         let entry = try Entry(decoding: try field.buffer())

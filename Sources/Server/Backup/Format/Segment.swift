@@ -25,6 +25,8 @@ public struct ApplySettings: Equatable, Sendable {
   public var maxLearners: Int
   /// The shortest TTL that a lease is granted, in seconds.
   public var leaseTTLMin: Int64
+  /// True in the files of Apus up to 0.7.0. See ``StateMachine/Settings/imitatesOldestEtcd``.
+  public var imitatesOldestEtcd = false
 
   public init(maxLearners: Int, leaseTTLMin: Int64) {
     self.maxLearners = maxLearners

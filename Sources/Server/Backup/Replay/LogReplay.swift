@@ -7,7 +7,7 @@ public protocol ReplayStore {
   var revision: Int64 { get }
   var compactRevision: Int64 { get }
   var needsCommit: Bool { get }
-  func adopt(maxLearners: Int, leaseTTLMin: Int64)
+  func adopt(maxLearners: Int, leaseTTLMin: Int64, imitatesOldestEtcd: Bool)
   func apply(_ entry: Entry) throws
   /// Makes the present state the result of the replay, unless another commit follows.
   func commit() throws
@@ -56,7 +56,8 @@ public struct LogReplay<Store: ReplayStore> {
     precondition(!hasOvershot, "a replay is continued after it has stopped at a revision")
     let batches = try segment.batches(after: position)
     store.adopt(
-      maxLearners: segment.settings.maxLearners, leaseTTLMin: segment.settings.leaseTTLMin)
+      maxLearners: segment.settings.maxLearners, leaseTTLMin: segment.settings.leaseTTLMin,
+      imitatesOldestEtcd: segment.settings.imitatesOldestEtcd)
     remember(segment.hashes)
     for batch in batches {
       if case .time(let time) = point, batch.time > time { return true }

@@ -71,7 +71,8 @@ package actor Publisher: ProtocolActor {
     guard let response = try await runtime.get(url, "/version", timeout: timeout),
       response.status == 200, var answer = VersionAnswer(page: response.body)
     else { return nil }
-    guard answer.server == .release(.own), !host.store.membership.versions.excludesOlderReleases
+    guard answer.server == .release(.ownRules),
+      !host.store.membership.versions.excludesOlderReleases
     else { return answer }
     let history = try await runtime.get(url, HistoryReport.path, timeout: timeout)
     answer.isNewestEtcd = history?.status == 404

@@ -125,7 +125,7 @@ struct AuthService {
     _ kind: InternalRequestEnvelope.Kind, _ payload: Bytes, for call: Call
   ) throws {
     try kind.checkNames(in: AuthRequest(payload))
-    guard pipeline.member.storeStatus.appliesWithoutRights else {
+    guard pipeline.member.storeStatus.othersMaySkipPermissions, !kind.onlyReads else {
       return try pipeline.writes.propose(kind, payload, for: call)
     }
     try asRoot(call) { try pipeline.writes.propose(kind, payload, for: call) }
@@ -187,10 +187,9 @@ struct AuthService {
 }
 
 extension StoreStatus {
-  /// Nobody asks for the caller's rights when an entry is applied: they have to be checked before.
-  var appliesWithoutRights: Bool {
-    rules.forgetsRightsUnderAlarm && auth.isEnabled && alarms.stopWrites
-  }
+  /// Whether the proposer must check permissions, because another member may apply the entry
+  /// without a check. That takes an alarm, but one can be raised while the entry is in flight.
+  var othersMaySkipPermissions: Bool { rules.maySkipPermissionsUnderAlarm && auth.isEnabled }
 }
 
 extension InternalRequestEnvelope.Kind {

@@ -56,9 +56,25 @@ struct KVService {
     call.attribute(.write, to: request.key)
     try RequestValidation.validate(request)
     guard pipeline.admission.admits(call, message, weight: AnswerWeight.of(request)) else { return }
+    try propose(request, message, for: call)
+  }
+
+  private func propose(
+    _ request: Etcdserverpb_DeleteRangeRequest, _ message: UnsafeRawBufferPointer, for call: Call,
+    hasCaughtUp: Bool = false
+  ) throws {
     let caller = try pipeline.callers.caller(of: call)
-    if pipeline.member.storeStatus.appliesWithoutRights {
-      try pipeline.member.storeStatus.auth.checkDelete(caller, request)
+    if pipeline.member.storeStatus.othersMaySkipPermissions {
+      do {
+        try pipeline.member.storeStatus.auth.checkDelete(caller, request)
+      } catch {
+        guard !hasCaughtUp else { throw error }
+        // This member may have yet to apply the entry that grants the permission.
+        let payload = Bytes(message)
+        return pipeline.reads.catchUp(for: call) {
+          try payload.withUnsafeBytes { try propose(request, $0, for: call, hasCaughtUp: true) }
+        }
+      }
     }
     let operation = Txn.Operation.deleteRange(request)
     let isChecked = operation.mayChangeQuotas && !pipeline.member.storeStatus.auth.isAdmin(caller)

@@ -15,10 +15,7 @@ struct WrappedTxn {
 
   /// Whether members could disagree about it.
   static func isNeeded(for request: Txn, _ rules: Behaviour) -> Bool {
-    guard rules.dropsUnaskedRanges else { return false }
-    return (request.success + request.failure).contains { operation in
-      if case .range(let range) = operation { range.revision != 0 } else { false }
-    }
+    rules.dropsUnaskedRanges && request.readsAtRevision
   }
 
   init(_ message: UnsafeRawBufferPointer) {

@@ -32,9 +32,7 @@ final class LeaseService {
 
   func revoke(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let request = try Etcdserverpb_LeaseRevokeRequest(copying: message)
-    guard pipeline.member.storeStatus.rules.forgetsRightsUnderAlarm,
-      pipeline.member.storeStatus.auth.isEnabled
-    else {
+    guard pipeline.member.storeStatus.othersMaySkipPermissions else {
       return try pipeline.writes.propose(.leaseRevoke, message, for: call)
     }
     // Not every member checks the rights to the lease's keys when it applies this.

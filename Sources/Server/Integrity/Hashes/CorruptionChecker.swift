@@ -11,15 +11,20 @@ import SwiftProtobuf
 package protocol CorruptionHost: IntegrityHost {
   /// Those of the most recent compactions, oldest first.
   var compactionHashes: [KeyValueHash] { get }
+  /// See ``StoreStatus/dispute``.
+  var dispute: Dispute? { get }
   /// Proposes the CORRUPT alarm, unless it is raised for this member already.
   func raiseAlarm(for suspect: MemberID)
 }
 
-/// etcd's periodic checks, in which the leader looks for members whose data is not the cluster's.
-/// Unlike a ``HashExchange``, they use a question that every member of a mixed cluster answers.
+/// etcd's checks for members whose data is not the cluster's. The leader runs them periodically if
+/// they are enabled, and every member runs one after a ``Dispute``. Unlike a ``HashExchange``, they
+/// use a request that every member of a mixed cluster answers.
 package actor CorruptionChecker: ProtocolActor {
   /// How often a member that is a little behind is asked, a heartbeat interval apart.
   private static let triesMax = 20
+  /// Any client can cause disputes, so the pause after their comparison is this many times its length.
+  private static let pauseFactor = 20
 
   package nonisolated let runtime: any ProtocolRuntime
   private let host: any CorruptionHost
@@ -37,6 +42,7 @@ package actor CorruptionChecker: ProtocolActor {
     let flags = host.configuration
     try await withThrowingDiscardingTaskGroup { tasks in
       tasks.addTask { try await self.every(flags.corruptCheckTime, self.compareAllData) }
+      tasks.addTask { try await self.settleDisputes() }
       guard flags.featureGates.isEnabled(.compactHashCheck) else { return }
       tasks.addTask { try await self.every(flags.compactHashCheckTime, self.compareCompactions) }
     }
@@ -53,21 +59,75 @@ package actor CorruptionChecker: ProtocolActor {
   }
 
   private func compareAllData(in term: Term) async throws {
-    let failure = "failed to hash the member's own data"
-    guard let first = await host.hash(at: 0, linearizable: false)?.hash else {
-      return log.warn(failure)
-    }
-    var comparison = LeaderComparison(
-      memberCount: host.store.membership.members.count, own: host.owner.nodeID, first: first)
-    for (peer, hash) in try await hashes(at: first.revision, isComputed: true) {
-      comparison.add(peer, hash)
-    }
-    guard let second = await host.hash(at: 0, linearizable: true) else { return log.warn(failure) }
-    switch comparison.verdict(second: second) {
-    case .equal(let compared):
+    switch try await compare(with: kin.peers(), among: host.store.membership.members.count) {
+    case nil: break
+    case (.equal(let compared), _)?:
       log.info("finished peer corruption check", ("number-of-peers-checked", compared))
-    case .corrupt(let suspects): raise(suspects, at: second.hash.revision, in: term)
+    case (.corrupt(let suspects), let revision)?: raise(suspects, at: revision, in: term)
     }
+  }
+
+  /// Logs each dispute, and repeats the comparison until it has found all voters equal.
+  private func settleDisputes() async throws {
+    let interval = host.configuration.electionTimeout
+    var (logged, isOpen, due) = (Dispute?.none, false, Instant.zero)
+    while true {
+      try await runtime.sleep(for: interval)
+      if let dispute = host.dispute, dispute != logged {
+        (logged, isOpen) = (dispute, true)
+        host.metrics.disputedIndex.set(Int64(clamping: dispute.index))
+        log.warn(
+          "releases of etcd apply this entry differently, so the members will be compared",
+          ("index", dispute.index), ("request", dispute.cause.rawValue))
+      }
+      guard isOpen, let logged, runtime.now >= due, host.raft.leader != 0 else { continue }
+      let began = runtime.now
+      isOpen = try await !settle(logged)
+      due = runtime.now + max(interval * 5, (runtime.now - began) * Self.pauseFactor)
+      if !isOpen { host.metrics.disputedIndex.set(0) }
+    }
+  }
+
+  /// Returns whether all voters have this member's keys. Only a difference between voters raises the
+  /// alarm, because a learner must not stop the cluster.
+  private func settle(_ dispute: Dispute) async throws -> Bool {
+    let (own, voters) = (host.owner.nodeID, host.store.membership.confState.voters)
+    let others = voters.filter { $0 != own }
+    let peers = await kin.peers().filter { others.contains($0.id) }
+    switch try await compare(with: peers, among: others.count + 1) {
+    case (.equal(others.count), let revision)?:
+      let advice =
+        dispute.concernsUsers ? "; run \"apusctl doctor\" to compare users and roles" : ""
+      log.info(
+        "the voters have this member's keys\(advice)", ("index", dispute.index),
+        ("revision", revision))
+      return true
+    case (.corrupt(let suspects), let revision)? where voters.contains(own):
+      raise(suspects, at: revision)
+    case (.corrupt, let revision)?:
+      log.error(
+        "this learner's data differs from a voter's; do not promote it", ("revision", revision))
+    case (.equal, _)?, nil: break
+    }
+    return false
+  }
+
+  /// Returns nil if this member cannot hash its own data.
+  private func compare(with peers: [MemberRecord], among memberCount: Int) async throws
+    -> (HashComparison.Verdict, revision: Int64)?
+  {
+    if let first = await host.hash(at: 0, linearizable: false)?.hash {
+      var comparison = LeaderComparison(
+        memberCount: memberCount, own: host.owner.nodeID, first: first)
+      for (peer, hash) in try await hashes(of: peers, at: first.revision, isComputed: true) {
+        comparison.add(peer, hash)
+      }
+      if let second = await host.hash(at: 0, linearizable: true) {
+        return (comparison.verdict(second: second), second.hash.revision)
+      }
+    }
+    log.warn("failed to hash the member's own data")
+    return nil
   }
 
   /// Compares the newest compaction, and older ones as long as not every member could be compared.
@@ -77,7 +137,7 @@ package actor CorruptionChecker: ProtocolActor {
     for own in unchecked.reversed() where own.revision > comparedThrough {
       var comparison = HashComparison(
         memberCount: host.store.membership.members.count, own: host.owner.nodeID, hash: own)
-      for (peer, theirs) in try await hashes(at: own.revision, isComputed: false) {
+      for (peer, theirs) in try await hashes(of: kin.peers(), at: own.revision, isComputed: false) {
         comparison.add(peer, theirs.hash)
       }
       switch comparison.verdict {
@@ -92,9 +152,10 @@ package actor CorruptionChecker: ProtocolActor {
     log.info("finished compaction hash check", ("revision", max(oldest, comparedThrough)))
   }
 
-  private func hashes(at revision: Int64, isComputed: Bool) async throws -> [(MemberID, MemberHash)]
+  private func hashes(of peers: [MemberRecord], at revision: Int64, isComputed: Bool) async throws
+    -> [(MemberID, MemberHash)]
   {
-    try await kin.peers().concurrentCompactMap { [host, runtime] peer in
+    try await peers.concurrentCompactMap { [host, runtime] peer in
       for _ in 0..<Self.triesMax {
         switch try await runtime.hash(
           of: peer.peerURLs.first ?? "", at: revision, isComputed: isComputed,
@@ -114,7 +175,10 @@ package actor CorruptionChecker: ProtocolActor {
   }
 
   private func raise(_ suspects: [MemberID], at revision: Int64, in term: Term) {
-    guard host.raft.role == .leader, host.raft.term == term else { return }
+    if host.raft.role == .leader, host.raft.term == term { raise(suspects, at: revision) }
+  }
+
+  private func raise(_ suspects: [MemberID], at revision: Int64) {
     // An alarm for a member that was removed during the check would stop an intact cluster.
     for suspect in suspects where !host.store.membership.removed.contains(suspect) {
       log.error(

@@ -111,6 +111,7 @@ extension MemberProtocolHost: PeerGuardHost {
 
 extension MemberProtocolHost: CorruptionHost {
   var compactionHashes: [KeyValueHash] { keyValueStore.status.compactionHashes }
+  var dispute: Dispute? { keyValueStore.status.dispute }
 
   func raiseAlarm(for suspect: MemberID) {
     let alarms = keyValueStore.status.alarms

@@ -12,6 +12,7 @@ public struct DamageMetrics: Sendable {
   public let lastHashCheck: Gauge
   public let hashesDiffer: Gauge
   public let historiesDiffer: Gauge
+  public let disputedIndex: Gauge
 
   init(_ registry: MetricsRegistry) {
     isDamaged = registry.gauge(
@@ -43,6 +44,10 @@ public struct DamageMetrics: Sendable {
     historiesDiffer = registry.gauge(
       "apus_history_conflict",
       "1 if this member and another have committed different entries, otherwise 0.")
+    disputedIndex = registry.gauge(
+      "apus_disputed_entry_index",
+      "Index of an entry that releases of etcd apply differently, until the voters' keys are found equal; otherwise 0."
+    )
     hashesDiffer = registry.gauge(
       "apus_hash_mismatch",
       "1 if this member's last comparison found members with different hashes, otherwise 0.")

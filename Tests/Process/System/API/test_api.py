@@ -375,7 +375,7 @@ def test_health_service_and_pages(api, single, channel):
 
     assert page("/health") == (200, '{"health":"true","reason":""}')
     status, version = page("/version")
-    assert status == 200 and version.startswith('{"etcdserver":"3.7.1","etcdcluster":"3.7.0"')
+    assert status == 200 and version.startswith('{"etcdserver":"3.7.5","etcdcluster":"3.7.0"')
     status, metrics = page("/metrics")
     assert status == 200 and "etcd_server_has_leader 1" in metrics
     assert page("/nope") == (404, "404 page not found\n")
@@ -401,7 +401,7 @@ def test_garbage_on_the_wire_hurts_nobody(api, single, channel):
 def test_maintenance(api, single, channel):
     maintenance, rpc = api.grpc.MaintenanceStub(channel), api.rpc
     status = maintenance.Status(rpc.StatusRequest())
-    assert status.version == "3.7.1" and status.leader == status.header.member_id
+    assert status.version == "3.7.5" and status.leader == status.header.member_id
     assert status.dbSize >= status.dbSizeInUse > 0 and status.raftAppliedIndex <= status.raftIndex
     assert status.dbSizeQuota == 2147483648
     assert not list(maintenance.Alarm(rpc.AlarmRequest()).alarms)

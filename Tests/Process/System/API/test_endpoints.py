@@ -97,9 +97,9 @@ def test_addresses(single):
     with pytest.raises((http.client.HTTPException, OSError)):
         get(client, "/health")
     assert single.ctl("get", "a", endpoints=[f"127.0.0.1:{single.http_port}"], timeout=10).returncode != 0
-    version = '{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}'
+    version = '{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0"}'
     assert get(single.http_port, "/version")[:2] == (200, version)
-    assert get(single.members[0].peer_port, "/version")[:2] == (200, version)
+    assert get(single.members[0].peer_port, "/version")[:2] == (200, version.replace("3.7.5", "3.7.1"))
     for path in ("/version", "/debug/vars", "/v3/kv/range", "/debug/pprof/", "/"):
         assert get(single.metrics_port, path)[:2] == (404, "404 page not found\n"), path
     assert get(single.metrics_port, "/health", headers={"Host": "evil"})[2]["Access-Control-Allow-Origin"] is None

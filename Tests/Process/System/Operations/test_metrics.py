@@ -221,7 +221,7 @@ def test_values_are_true(busy):
     assert sums["etcd_network_known_peers"] == 3 and sums["etcd_network_active_peers"] == 2
     assert sums["etcd_debugging_mvcc_total_put_size_in_bytes"] == 40 * 7 + 2 * 3
     assert 'server_id="' + f'{leader.status()["header"]["member_id"]:x}' in text
-    assert 'etcd_server_version{server_version="3.7.1"} 1' in text
+    assert 'etcd_server_version{server_version="3.7.5"} 1' in text
     assert 'etcd_cluster_version{cluster_version="3.7"} 1' in text
     # What was begun and has not ended are the open streams.
     streams = {key: 0 for key in ("etcdserverpb.Watch", "etcdserverpb.Lease")}

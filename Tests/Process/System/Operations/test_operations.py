@@ -126,7 +126,7 @@ def test_a_downgrade_is_answered():
         assert asked("CANCEL")["version"] == "3.7"
         assert asked(7) == "etcdserver: unknown method"
         status = cluster.members[0].status()
-        assert status["version"] == "3.7.1"
+        assert status["version"] == "3.7.5"
 
 
 # MARK: Logs
@@ -214,7 +214,7 @@ def test_slow_requests_are_told_without_their_values():
 
 def test_version_and_help():
     done = run("--version")
-    assert done.returncode == 0 and done.stdout.splitlines()[0] == "etcd Version: 3.7.1"
+    assert done.returncode == 0 and done.stdout.splitlines()[0] == "etcd Version: 3.7.5"
     done = run("--help")
     assert done.returncode == 0 and "--force-new-cluster" in done.stdout and done.stderr.startswith("Usage:")
 

@@ -50,7 +50,7 @@ def test_members_are_shown_with_their_figures(page):
     page.wait_text("All 3 members are healthy")
     rows = page.run("[...document.querySelectorAll('.members tbody tr')].map(row => row.innerText)")
     assert len(rows) == 3
-    assert all("3.7.1" in row and "GiB" in row for row in rows)
+    assert all("3.7.5" in row and "GiB" in row for row in rows)
     assert page.run("document.querySelectorAll('.role.leader').length") == 1
     page.wait("[...document.querySelectorAll('.chart strong')].every(each => each.textContent !== '–' || "
               "each.closest('.chart').textContent.includes('fsync'))")

@@ -11,7 +11,7 @@ extension AutopilotWorld {
   func runVersions() throws {
     options.heal()
     let releases = [
-      Release(3, 4, 23), Release(3, 5, 1), Release(3, 5, 30), Release(3, 6, 11), .own,
+      Release(3, 4, 23), Release(3, 5, 1), Release(3, 5, 30), Release(3, 6, 11), .ownRules,
     ]
     for number in 0..<draw(3...5) {
       let machine = install()
@@ -31,14 +31,14 @@ extension AutopilotWorld {
     start(machines[0], after: 0)
     try awaitVersions()
     for machine in machines.shuffled(using: &random) {
-      (machine.release, machine.hasProxy) = (.own, chance(1, of: 2))
+      (machine.release, machine.hasProxy) = (.ownRules, chance(1, of: 2))
       restart(machine)
       try awaitVersions()
     }
   }
 
   private func awaitVersions() throws {
-    let oldest = machines.map(\.release).min() ?? .own
+    let oldest = machines.map(\.release).min() ?? .ownRules
     try wait("the cluster does not follow its oldest member, \(oldest)") {
       machines.allSatisfy { $0.member?.isServing == true }
         && oracle.membership.versions.decidedVersion == oldest.withoutPatch

@@ -59,7 +59,7 @@ final class Machine {
   /// Whether its peer port accepts connections while no process runs, like a proxy.
   var hasProxy = false
   /// What it answers at `/version`.
-  var release = Release.own
+  var release = Release.ownRules
   let metrics = MemberMetrics(rpcs: [])
   /// The last ID that it has offered to give up.
   var offeredID: MemberID?

@@ -238,7 +238,7 @@ private final class CheckedStore: ReplayStore {
   var compactRevision: Int64 { node.machine.kv.compactRevision }
   var needsCommit: Bool { false }
 
-  func adopt(maxLearners: Int, leaseTTLMin: Int64) {}
+  func adopt(maxLearners: Int, leaseTTLMin: Int64, imitatesOldestEtcd: Bool) {}
   func commit() {}
 
   func apply(_ entry: Entry) throws {

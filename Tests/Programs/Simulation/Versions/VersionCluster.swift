@@ -85,7 +85,7 @@ struct VersionCluster {
   }
 
   mutating func start(_ member: Int, _ program: MemberProgram) -> Bool {
-    guard members[member].state.admits(program.etcd ?? .own) else { return false }
+    guard members[member].state.admits(program.etcd ?? .ownRules) else { return false }
     stop(member)
     (members[member].program, members[member].condition) = (program, .running)
     (members[member].hasStarted, members[member].isPublished) = (true, false)
@@ -153,7 +153,8 @@ struct VersionCluster {
     let other = members[peer]
     var answer = VersionAnswer(
       other.program.report(in: other.state), clusterVersion: other.state.version)
-    answer.isNewestEtcd = other.program.etcd == .own && !members[member].state.excludesOlderReleases
+    answer.isNewestEtcd =
+      other.program.etcd == .ownRules && !members[member].state.excludesOlderReleases
     let isAnswered = reaches(member, peer)
     if isAnswered { members[member].heard[peer] = answer }
     send(
@@ -172,7 +173,7 @@ struct VersionCluster {
       guard exchange(&links[link], with: isOpen) != isOpen else { continue }
       for (member, peer) in ends {
         send(.linkChanged(MemberID(peer + 1)), to: member)
-        let release = members[peer].program.etcd ?? .own
+        let release = members[peer].program.etcd ?? .ownRules
         if isOpen { send(.stated(release, by: MemberID(peer + 1)), to: member) }
       }
     }

@@ -43,7 +43,7 @@ enum VersionException: String, CaseIterable {
       if cluster.lastStep == .cancelDowngrade { return kind == .etcdDiffers && age < .seconds(1) }
       return [.etcdDiffers, .replayDiffers, .oldestIgnored].contains(kind) && state.isDowngrading
         && cluster.members.allSatisfy {
-          ($0.program.etcd ?? .own).withoutPatch > state.version ?? .own
+          ($0.program.etcd ?? .ownRules).withoutPatch > state.version ?? .ownRules
         }
     case .etcdAlone: return kind == .etcdEndsEtcd
     }

@@ -8,10 +8,11 @@ enum MemberProgram: Hashable, CustomStringConvertible {
   /// The etcd releases differ from each other in their rules. 3.6.8 needs the mark of presence.
   static let all: [MemberProgram] =
     [.apus(.off), .apus(.auto), .apus(.version(Release(3, 6)))]
-    + [Release(3, 4, 23), Release(3, 5, 1), Release(3, 5, 30), Release(3, 6, 8), .own].map(etcd)
+    + [Release(3, 4, 23), Release(3, 5, 1), Release(3, 5, 30), Release(3, 6, 8), .ownRules].map(
+      etcd)
 
   var etcd: Release? { if case .etcd(let release) = self { release } else { nil } }
-  var isOlderEtcd: Bool { etcd ?? .own < .ownVersion }
+  var isOlderEtcd: Bool { etcd ?? .ownRules < .ownVersion }
 
   func report(in state: VersionState) -> ReportedVersion {
     switch self {

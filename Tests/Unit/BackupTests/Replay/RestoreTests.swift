@@ -30,6 +30,17 @@ import Testing
     #expect(cluster.observer.warnings.isEmpty)
   }
 
+  /// Beside etcd 3.5, Apus 0.7.0 applied a deletion without a login during an alarm, as that etcd did.
+  @Test(arguments: [true, false])
+  func aForbiddenDeletionIsReplayedAsItsWriterAppliedIt(isOlderWriter: Bool) throws {
+    cluster.store.adopt(maxLearners: 1, leaseTTLMin: 1, imitatesOldestEtcd: isOlderWriter)
+    let before = try cluster.apply(ScriptedCluster.Request.alarmWithUsersBesideEtcd35)
+    let after = try cluster.apply([.delete(prefix: "first")])
+    #expect((after.revision > before.revision) == isOlderWriter)
+    try cluster.writeSegment { $0.settings.imitatesOldestEtcd = isOlderWriter }
+    #expect(try cluster.restoredHash(.time(after.time)) == cluster.hashes[after.revision])
+  }
+
   @Test func aTimeIncludesWhatWasAppliedUpToThen() throws {
     let first = try cluster.apply([.put("a", "1"), .put("a", "2")])
     let second = try cluster.apply([.put("a", "3")])

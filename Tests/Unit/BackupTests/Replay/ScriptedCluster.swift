@@ -195,6 +195,26 @@ extension ScriptedCluster.Request {
 
   static func revoke(_ lease: Int64) -> Self { Self(.leaseRevoke) { $0.field(1, signed: lease) } }
 
+  static var alarmWithUsersBesideEtcd35: [Self] {
+    let root = Bytes("root".utf8)
+    return [
+      Self(.clusterVersionSet) { $0.field(1, Bytes("3.5.0".utf8)) },
+      Self(.authUserAdd) {
+        $0.field(1, root)
+        $0.field(3, Self(.txn) { $0.field(1, UInt64(1)) }.payload)
+      },
+      Self(.authUserGrantRole) {
+        $0.field(1, root)
+        $0.field(2, root)
+      },
+      Self(.authEnable) { _ in },
+      Self(.alarm) {
+        $0.field(1, UInt64(1))
+        $0.field(3, UInt64(1))
+      },
+    ]
+  }
+
   func by(_ user: String) -> Self { Self(kind: kind, payload: payload, user: user) }
 
   private init(_ kind: InternalRequestEnvelope.Kind, _ fill: (inout ProtobufWriter) -> Void) {

@@ -130,7 +130,7 @@ private func text(_ registry: MetricsRegistry) -> String {
     metrics.mvcc.putTotal.increment()
     let lines = lines(metrics)
     for line in [
-      "etcd_server_version{server_version=\"3.7.1\"} 1",
+      "etcd_server_version{server_version=\"3.7.5\"} 1",
       "etcd_cluster_version{cluster_version=\"3.6\"} 0",
       "etcd_cluster_version{cluster_version=\"3.7\"} 1",
       "etcd_server_quota_backend_bytes 2.147483648e+09",

@@ -9,7 +9,14 @@ import Testing
 @testable import ApusStorage
 @testable import StoreActor
 
+private let forbiddenDelete = Etcdserverpb_DeleteRangeRequest.with { $0.key = Data("z".utf8) }
+
 extension Applier {
+  /// The cause of a dispute about the last entry.
+  fileprivate var dispute: Dispute.Cause? {
+    machine.dispute?.index == machine.applied ? machine.dispute?.cause : nil
+  }
+
   /// Beside members of this release.
   fileprivate mutating func beside(_ release: String) throws {
     let version = try #require(Release(release))
@@ -68,8 +75,9 @@ private func nested(_ operation: Etcdserverpb_RequestOp, levels: Int) -> Etcdser
       try applier.raise(.nospace)
       try applier.apply(.txn, nested(put("k"), levels: 1))
       #expect((applier.failure == nil) == isApplied, "\(release)")
+      #expect(applier.dispute == .nestedPutWithoutSpace)
       try applier.apply(.txn, nested(put("k"), levels: 0))
-      #expect(applier.failure == .noSpace)
+      #expect(applier.failure == .noSpace && applier.dispute == nil)
     }
   }
 
@@ -116,7 +124,7 @@ private func nested(_ operation: Etcdserverpb_RequestOp, levels: Int) -> Etcdser
       try applier.beside(release)
       let revision = applier.machine.auth.revision
       let refusal = try applier.refusal(.authRoleGrantPermission, grant, by: "root")
-      #expect((refusal == nil) == isApplied)
+      #expect((refusal == nil) == isApplied && applier.dispute == .emptyPermission)
       #expect(applier.machine.auth.revision == revision + (isApplied ? 1 : 0), "\(release)")
     }
   }
@@ -138,24 +146,76 @@ private func nested(_ operation: Etcdserverpb_RequestOp, levels: Int) -> Etcdser
       try applier.apply(
         .leaseRevoke, Etcdserverpb_LeaseRevokeRequest.with { $0.id = 1 }, by: root)
       #expect((applier.failure == nil) == isApplied, "\(release)")
+      #expect(applier.dispute == .outdatedLogin)
     }
   }
 
-  @Test func nobodyIsAskedForRightsWhileAnAlarmIsOn() throws {
-    let delete = Etcdserverpb_DeleteRangeRequest.with { $0.key = Data("z".utf8) }
-    let role = Etcdserverpb_AuthRoleAddRequest.with { $0.name = "more" }
-    for (release, isAsked) in [("3.5.33", false), ("3.6.0", true)] {
-      var applier = try Applier.withUsers()
-      try applier.beside(release)
-      #expect(try applier.refusal(.deleteRange, delete) == .permissionDenied)
-      try applier.raise(.nospace)
-      #expect((try applier.refusal(.deleteRange, delete) != nil) == isAsked, "\(release)")
-      #expect((try applier.refusal(.authRoleAdd, role) != nil) == isAsked, "\(release)")
-      // What has no effect is for its caller alone.
-      let users = Etcdserverpb_AuthUserListRequest()
-      #expect(try applier.refusal(.authUserList, users) == .permissionDenied)
-      try applier.raise(.nospace, isOn: false)
-      #expect(try applier.refusal(.deleteRange, delete) == .permissionDenied)
+  @Test(arguments: ["3.4.23", "3.5.1", "3.5.37", "3.5.38"])
+  func permissionsAreCheckedDuringAnAlarm(release: String) throws {
+    var applier = try Applier.withUsers()
+    try applier.beside(release)
+    #expect(try applier.refusal(.deleteRange, forbiddenDelete) == .permissionDenied)
+    #expect(applier.machine.dispute == nil)
+    try applier.raise(.nospace)
+    #expect(try applier.refusal(.deleteRange, forbiddenDelete) == .permissionDenied)
+    #expect(applier.dispute == .permissionUnderAlarm)
+    #expect(applier.machine.dispute?.concernsUsers == false)
+    #expect(try applier.refusal(.authUserList, Etcdserverpb_AuthUserListRequest()) != nil)
+    #expect(applier.dispute == nil, "a read changes nothing")
+    #expect(
+      try applier.refusal(.authDisable, Etcdserverpb_AuthDisableRequest()) == .permissionDenied)
+    #expect(applier.dispute == .permissionUnderAlarm)
+    // An etcd that has disabled authentication goes on to apply what Apus refuses.
+    try applier.raise(.nospace, isOn: false)
+    #expect(try applier.refusal(.deleteRange, forbiddenDelete) == .permissionDenied)
+    #expect(applier.dispute == .permissionAfterDispute)
+  }
+
+  @Test(arguments: [("3.5.1", true), ("3.6.0", false)])
+  func anOlderBackupSkipsPermissionsAsItsWriterDid(release: String, isApplied: Bool) throws {
+    var applier = try Applier.withUsers()
+    applier.machine.settings.imitatesOldestEtcd = true
+    try applier.beside(release)
+    #expect(try applier.refusal(.deleteRange, forbiddenDelete) == .permissionDenied)
+    try applier.raise(.nospace)
+    #expect((try applier.refusal(.deleteRange, forbiddenDelete) == nil) == isApplied)
+  }
+
+  @Test(arguments: [("3.5.1", true), ("3.5.28", false), (nil, false)])
+  func aForbiddenNestedPutIsAppliedOnlyBesideAKnownOldPatch(release: String?, isApplied: Bool)
+    throws
+  {
+    var applier = try Applier.withUsers()
+    if let release { try applier.beside(release) }
+    try applier.apply(
+      .clusterVersionSet, Membershippb_ClusterVersionSetRequest.with { $0.ver = "3.5.0" })
+    #expect(try applier.refusal(.txn, nested(put("z"), levels: 0)) == .permissionDenied)
+    #expect(applier.dispute == nil, "every release refuses it")
+    #expect((try applier.refusal(.txn, nested(put("z"), levels: 1)) == nil) == isApplied)
+    #expect(applier.dispute == .transactionPermissions)
+  }
+
+  @Test(arguments: [("3.6.18", true), ("3.7.1", false)])
+  func aReadAtAFutureRevisionIsDisputed(release: String, isDisputed: Bool) throws {
+    var applier = Applier()
+    try applier.beside(release)
+    let range = Etcdserverpb_RequestOp.with {
+      ($0.requestRange.key, $0.requestRange.revision) = (Data("k".utf8), 99)
     }
+    try applier.apply(.txn, Etcdserverpb_TxnRequest.with { $0.success = [put("k"), range] })
+    #expect(applier.failure == .futureRevision)
+    #expect(applier.dispute == (isDisputed ? .unavailableRevision : nil))
+  }
+
+  @Test func theGraverAlarmReturnsWhenAMemberHasStarted() throws {
+    var applier = Applier()
+    try applier.beside("3.5.37")
+    try applier.raise(.corrupt)
+    try applier.raise(.nospace)
+    try applier.apply(.deleteRange, forbiddenDelete)
+    #expect(applier.failure == nil && applier.dispute == .twoAlarms)
+    try applier.beside("3.5.37")
+    try applier.apply(.deleteRange, forbiddenDelete)
+    #expect(applier.failure == .corrupt && applier.dispute == .twoAlarms)
   }
 }

@@ -1,0 +1,103 @@
+"""Requests that some releases of etcd apply and others refuse. Apus refuses them, and notices if an etcd has not."""
+
+import re
+import subprocess
+
+import grpc
+import pytest
+from kit import PROGRAMS, Cluster, protos
+from kit.diagnosis import doctor
+from kit.swaps import ETCDS, minor_version, rpc
+from kit.users import ROOT, enable, post
+
+from .mixed_clusters import until
+
+DISPUTED = "releases of etcd apply this entry differently"
+FLAGS = ["--bcrypt-cost=4"]
+
+
+def checks_during_alarms(kind):
+    """etcd#22386"""
+    printed = subprocess.run([PROGRAMS[kind], "--version"], capture_output=True, text=True, check=True).stdout
+    return tuple(map(int, re.search(r"Version: (\d+)\.(\d+)\.(\d+)", printed).groups())) >= (3, 5, 36)
+
+
+def fill_and_raise_alarm(cluster):
+    voters = [cluster.members[0].endpoint]
+    cluster.ctl("put", "secret", "v", endpoints=voters, check=True)
+    enable(cluster, endpoints=voters)
+    rpc(cluster.members[0], "Maintenance.Alarm", protos.load().rpc.AlarmRequest(action="ACTIVATE", alarm="NOSPACE"), "rootpw")
+    cluster.wait_applied()
+
+
+def has_secret(member):
+    return rpc(member, "KV.Range", protos.load().rpc.RangeRequest(key=b"secret"), "rootpw").count == 1
+
+
+def alarms(member):
+    listed = rpc(member, "Maintenance.Alarm", protos.load().rpc.AlarmRequest(), "rootpw").alarms
+    return {alarm.memberID for alarm in listed if alarm.alarm == protos.load().rpc.CORRUPT}
+
+
+def integrity(cluster):
+    return str(doctor(cluster, *ROOT)[1]["integrity"]["findings"])
+
+
+@pytest.mark.parametrize("kind", ETCDS)
+def test_a_deletion_without_a_login_during_an_alarm(kind):
+    with Cluster((kind, "apus", "apus"), flags=FLAGS) as cluster:
+        etcd, *ours = cluster.members
+        fill_and_raise_alarm(cluster)
+        assert "user name is empty" in str(post(ours[0], "kv/deleterange", key=b"secret"))
+        assert has_secret(etcd), "Apus has proposed it"
+
+        post(etcd, "kv/deleterange", key=b"secret")
+        assert all(map(has_secret, ours))
+        if checks_during_alarms(kind):
+            assert has_secret(etcd)
+            if minor_version(kind) == "3.5":
+                ours[0].wait_log("the voters have this member's keys")
+            assert not alarms(ours[0])
+        else:
+            ours[0].wait_log(DISPUTED)
+            assert until(lambda: alarms(ours[0]), 30) == {etcd.status()["header"]["member_id"]}
+            assert "the keys differ" in integrity(cluster)
+
+
+def test_doctor_finds_a_role_that_only_etcd_has_granted():
+    with Cluster(("etcd35", "apus", "apus"), flags=FLAGS) as cluster:
+        etcd, ours, _ = cluster.members
+        fill_and_raise_alarm(cluster)
+        assert "code" not in post(etcd, "auth/user/grant", user="app", role="root")
+        ours.wait_log("to compare users and roles")
+        assert "the users and roles differ" in integrity(cluster)
+        assert not alarms(ours)
+
+
+def test_a_learner_that_differs_raises_no_alarm():
+    with Cluster(("etcd35",), flags=FLAGS) as cluster:
+        etcd = cluster.members[0]
+        learner = cluster.add("apus", "learner", learner=True)
+        learner.wait_ready()
+        fill_and_raise_alarm(cluster)
+        post(etcd, "kv/deleterange", key=b"secret")
+        learner.wait_log("this learner's data differs")
+        assert not alarms(etcd)
+
+
+@pytest.mark.parametrize("kind", ETCDS)
+def test_a_takeover_replays_no_deletion_that_etcd_has_refused(kind):
+    """A refused entry changes nothing, so etcd does not commit its index, and the entry is replayed."""
+    with Cluster((kind,), flags=FLAGS) as cluster:
+        member = cluster.members[0]
+        fill_and_raise_alarm(cluster)
+        member.stop()
+        member.start()
+        until(lambda: has_secret(member), 30)
+        with pytest.raises(grpc.RpcError, match="user name is empty"):
+            rpc(member, "KV.DeleteRange", protos.load().rpc.DeleteRangeRequest(key=b"secret"))
+        member.kill()
+        member.kind = "apus"
+        member.start()
+        until(lambda: rpc(member, "Auth.AuthStatus", protos.load().rpc.AuthStatusRequest()), 30)
+        assert has_secret(member)
