@@ -1,4 +1,4 @@
-/// Every flag of etcd 3.7.1, the retired spellings, and the leftovers that are silently ignored.
+/// Every flag of etcd 3.7.5, the retired spellings, and the leftovers that are silently ignored.
 public enum FlagTable {
   /// The flags as `--help` and docs/flags.md group them.
   static let sections: [(title: String, flags: [FlagSpec])] = [

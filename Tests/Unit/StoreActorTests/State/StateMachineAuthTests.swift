@@ -122,6 +122,7 @@ private func txn(_ operations: Etcdserverpb_RequestOp...) -> Etcdserverpb_TxnReq
     #expect(try applier.refusal(.txn, previous) == .permissionDenied)
     #expect(applier.machine.kv.currentRevision == 1)
     // Beside older members, which do not look so far, all have to do the same.
+    applier.machine.membership.versions.rule = .init("3.5.1")
     try applier.apply(
       .clusterVersionSet, Membershippb_ClusterVersionSetRequest.with { $0.ver = "3.5.0" })
     #expect(try applier.refusal(.txn, nested) == nil)
