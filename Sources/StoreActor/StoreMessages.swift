@@ -86,9 +86,7 @@ public enum WatchCaller: Sendable {
   /// Why the caller's identity could not be established.
   case refused(EtcdError)
 
-  var user: AuthName? {
-    if case .client(let caller) = self, !caller.name.isEmpty { caller.name } else { nil }
-  }
+  var client: AuthCaller? { if case .client(let caller) = self { caller } else { nil } }
 }
 
 /// A request of a watch stream. Stream ids are the client server's, unique while the process runs.

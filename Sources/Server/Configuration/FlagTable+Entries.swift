@@ -294,8 +294,8 @@ extension FlagTable {
     FlagSpec(
       "tls-max-version", .text, "Maximum TLS version. Empty means the newest supported version."),
     FlagSpec(
-      "cors", .urls(allowing: "*"), default: "*",
-      "Origins allowed to call the HTTP endpoints (CORS)."),
+      "cors", .urls(allowing: "*"),
+      "Other origins whose web pages may call the HTTP endpoints (CORS), or * for all."),
     FlagSpec("host-whitelist", .words, default: "*", "Host names accepted over plain HTTP."),
   ]
 

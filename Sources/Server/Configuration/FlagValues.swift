@@ -112,6 +112,7 @@ public struct FlagValues: Sendable {
 
   private static let defaults: [String: FlagValue] = Dictionary(
     uniqueKeysWithValues: FlagTable.all.map { spec in
+      if case .urls = spec.kind, spec.defaultText.isEmpty { return (spec.name, .urls([])) }
       guard let value = try? FlagValue(spec.defaultText, kind: spec.kind) else {
         preconditionFailure("flag \(spec.name) has a default that is not of its kind")
       }

@@ -127,10 +127,8 @@ public struct MemberConfiguration: Sendable {
   public var enableGRPCGateway: Bool
   /// Serve the page for operators.
   public var enableUI: Bool
-  /// Origins whose pages may read HTTP answers; empty = all.
-  public var corsOrigins: [String]
-  /// Whether that was said, or is the default.
-  public var isCORSGiven: Bool
+  /// The other origins whose pages may use the member; empty for all, and nil for none.
+  public var corsOrigins: [String]?
   /// Host names served over HTTP without TLS; empty = all.
   public var hostWhitelist: [String]
   public var enableProfiles: Bool
@@ -260,8 +258,7 @@ extension MemberConfiguration {
     socketReuseAddress = values.bool("socket-reuse-address")
     enableGRPCGateway = values.bool("enable-grpc-gateway")
     enableUI = enableGRPCGateway && values.bool("enable-ui")
-    corsOrigins = values.urls("cors").map(\.description)
-    isCORSGiven = values.isGiven("cors")
+    corsOrigins = values.isGiven("cors") ? values.urls("cors").map(\.description) : nil
     let hosts = values.words("host-whitelist")
     hostWhitelist = hosts.contains("*") ? [] : hosts
     enableProfiles = values.bool("enable-pprof")

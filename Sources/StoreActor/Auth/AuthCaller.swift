@@ -33,7 +33,9 @@ public struct AuthCaller: Equatable, Sendable {
   }
 
   /// The user of a call that has been admitted before, and that outlasts its token.
-  public init(established name: AuthName) { self.init(name: name, revision: .max) }
+  public init(established name: AuthName, proof: Proof = .revision) {
+    self.init(name: name, revision: .max, proof: proof)
+  }
 
   public var isAnonymous: Bool { revision == 0 }
 

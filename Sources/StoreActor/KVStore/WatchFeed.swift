@@ -56,8 +56,8 @@ final class WatchFeed: StoreJob {
         "rpc error: code = \($0.code.name) desc = \($0.message)"
       }
       hub.create(
-        stream: stream, request: request, refusal: refusal, owner: caller.user,
-        isAuthEnabled: store.machine.auth.isEnabled)
+        stream: stream, request: request, refusal: refusal,
+        owner: caller.client.map { WatchOwner($0, store.machine.auth) })
     case .cancel(let stream, let watchID): hub.cancel(stream: stream, watchID: watchID)
     case .progress(let stream): hub.requestProgress(stream: stream)
     case .sent(let stream, let receipt):
@@ -160,11 +160,7 @@ final class WatchFeed: StoreJob {
   }
 
   func permissionsChanged() {
-    let auth = store.machine.auth
-    let pauses = hub.checkPermissions(now: store.clock(), isAuthEnabled: auth.isEnabled) {
-      user, range in
-      (try? auth.check(AuthCaller(established: user), .read, range)) != nil
-    }
+    let pauses = hub.checkPermissions(now: store.clock(), store.machine.auth)
     for pause in pauses { store.host.measured(.watchPause(pause)) }
     mayCatchUp = true
   }

@@ -8,16 +8,19 @@ extension WatchHub {
   /// Must be called after each change of users or roles, before the next revision is announced.
   /// - Returns: the changes, with each kind at most once for each stream.
   @discardableResult
-  mutating func checkPermissions(
-    now: Instant, isAuthEnabled: Bool = true, mayRead: (AuthName, KeyRange) -> Bool
-  ) -> [WatchPause] {
+  mutating func checkPermissions(now: Instant, _ auth: AuthState) -> [WatchPause] {
     var changes: [WatchPause] = []
     var reportedStreams: [Bool: Set<Int>] = [:]
     for slot in watchers.indices {
-      guard let owner = watchers[slot].owner else { continue }
-      let isPermitted = mayRead(owner, watchers[slot].range)
-      if isPermitted, isAuthEnabled { watchers[slot].wasPermitted = true }
-      let isDenied = !isPermitted && watchers[slot].wasPermitted
+      let range = watchers[slot].range
+      guard let standing = watchers[slot].owner?.standing(on: range, auth),
+        let owner = watchers[slot].owner?.name
+      else { continue }
+      if standing == .loginEnded {
+        endLogin(on: watchers[slot].stream)
+        continue
+      }
+      let isDenied = standing == .denied
       guard isDenied != watchers[slot].isSuspended else { continue }
       if reportedStreams[isDenied, default: []].insert(watchers[slot].stream).inserted {
         changes.append(
@@ -44,6 +47,22 @@ extension WatchHub {
       streams[position].parked = streams[position].parked.filter { !isSuspended($0) }
     }
     return changes
+  }
+
+  /// Ends a whole stream, because clients log in again only for a new one. They resume each watcher
+  /// after its last response. If that is older than a compaction, a progress notification saves a
+  /// quiet watcher from being cancelled as compacted.
+  private mutating func endLogin(on position: Int) {
+    guard !streams[position].isClosed else { return }
+    for (id, slot) in streams[position].watchers.sorted(by: { $0.key < $1.key }) {
+      if slot != Self.reserved, watchers[slot].isSynced, watchers[slot].start <= currentRevision,
+        max(watchers[slot].next - 1, watchers[slot].acceptedRevision) <= compactRevision
+      {
+        queue(.progress(watchID: id, revision: currentRevision), on: position)
+      }
+      _ = remove(id, from: position)
+    }
+    queue(.loginEnded, on: position)
   }
 
   /// Cancels the watchers whose permission has not returned in time.

@@ -77,12 +77,9 @@ public struct WatchHub: Sendable {
     /// The last revision for which an event was queued.
     var acceptedRevision: Int64 = 0
     var batch = OpenBatch()
-    /// The user whose read permission it depends on, if any.
-    var owner: AuthName?
-    /// Only a permission that the owner has had can be lost. While authentication is off, the owner is
-    /// the name in a certificate, although the client may have another user's password.
-    var wasPermitted: Bool
-    /// Set while it lacks that permission. It then counts as lagging, but is neither in `lagging` nor
+    /// Nil for the member's own watchers.
+    var owner: WatchOwner?
+    /// Set while its owner lacks the permission. It then counts as lagging, but is neither in `lagging` nor
     /// parked.
     var suspendedUntil = Instant.never
     /// Set from a suspension until it has caught up again.
@@ -223,8 +220,7 @@ public struct WatchHub: Sendable {
   /// - Parameter refusal: why authorization failed, if it did. It is passed in because that error
   ///   must be reported after one of the checks here and before the others.
   public mutating func create(
-    stream id: StreamID, request: WatchCreate, refusal: String? = nil, owner: AuthName? = nil,
-    isAuthEnabled: Bool = true
+    stream id: StreamID, request: WatchCreate, refusal: String? = nil, owner: WatchOwner? = nil
   ) {
     guard let position = streamSlots[id] else { return }
     if request.startRevision < 0 {
@@ -247,7 +243,7 @@ public struct WatchHub: Sendable {
       wantsPuts: !request.noPut, wantsDeletes: !request.noDelete, wantsPrevious: request.prevKV,
       wantsProgress: request.progressNotify, fragment: request.fragment,
       next: request.startRevision > 0 ? request.startRevision : currentRevision + 1,
-      isSynced: true, owner: owner, wasPermitted: isAuthEnabled)
+      isSynced: true, owner: owner)
     let slot = add(watcher)
     if isPast { markLagging(slot, next: request.startRevision) }
   }

@@ -62,6 +62,7 @@ public struct WatchResponseEncoder: Sendable {
       writeHead(watchID, 0, term, to: &writer)
       writer.field(4, true)
       writer.field(6, EtcdError.permissionDenied.message.utf8)
+    case .loginEnded: preconditionFailure("the end of a stream is no message")
     }
   }
 

@@ -72,6 +72,8 @@ public enum WatchOutput: Sendable {
   case damaged(watchID: Int64)
   /// canceled, because its user has lost the permission. The header's revision is 0.
   case denied(watchID: Int64)
+  /// No response, but the end of the stream: its client must log in again.
+  case loginEnded
   case events(WatchBatch)
   /// No events; everything up to `revision` has been sent. Watch id -1: for the whole stream.
   case progress(watchID: Int64, revision: Int64)

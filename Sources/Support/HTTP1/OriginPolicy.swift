@@ -8,51 +8,84 @@ package import ApusHTTP
 /// WebSocket handshake. Both carry an `Origin` header that the page cannot set (Fetch Standard, 3.1;
 /// RFC 6455, 10.2).
 ///
-/// On a TLS port, and on every port if `--cors` is given, only the server's own origin and the
-/// origins that `--cors` names are served. Other ports are open as in etcd, except to writes that
-/// the browser itself marks as coming from another origin.
+/// Only the server's own origin and the origins that `--cors` names are served.
 package struct OriginPolicy {
-  private let origins: [String]
-  private let isCORSGiven: Bool
+  private let origins: [String]?
+  private let ownHosts: Set<String>
   private let isSecure: Bool
-  private let servesUI: Bool
 
   /// - Parameters:
-  ///   - origins: those that `--cors` names; empty for `*`.
+  ///   - origins: those that `--cors` names; empty for `*`, and nil without the flag.
+  ///   - ownHosts: the names of this server in lower case, besides its addresses and `localhost`.
   ///   - isSecure: whether the request arrived over TLS.
-  package init(origins: [String], isCORSGiven: Bool, isSecure: Bool, servesUI: Bool) {
+  package init(origins: [String]?, ownHosts: Set<String> = [], isSecure: Bool) {
     self.origins = origins
-    self.isCORSGiven = isCORSGiven
+    self.ownHosts = ownHosts
     self.isSecure = isSecure
-    self.servesUI = servesUI
   }
 
   package static let refusal = GRPCStatus(
     .permissionDenied,
     "apus: requests from this origin are not allowed; add the origin to --cors to allow them")
 
-  private var checksOrigin: Bool { isSecure || isCORSGiven }
-
   /// Whether the request is refused, whichever RPC it is for.
   package func refuses(_ headers: HTTP1Headers) -> Bool {
-    checksOrigin && isCrossOrigin(headers) && allowedOrigin(headers) == nil
+    // Some WebSocket libraries send a made-up origin. An open port has nothing to keep from them.
+    let isChecked = isSecure || origins != nil || Self.isFromBrowser(headers)
+    return isChecked && isCrossOrigin(headers) && !isNamed(headers.first("origin"))
+      || isForForeignHost(headers)
   }
 
-  /// Whether an open port refuses an RPC that changes something.
-  package func refusesWrite(_ headers: HTTP1Headers) -> Bool {
-    !checksOrigin && servesUI && Self.isMarkedCrossOrigin(headers)
+  /// Whether a browser asks a plaintext port for a host name that is not this server's. The owner of
+  /// that name may have pointed it here after the browser loaded a page from it (DNS rebinding),
+  /// which makes this server the page's own origin.
+  package func isForForeignHost(_ headers: HTTP1Headers) -> Bool {
+    guard !isSecure, Self.isFromBrowser(headers), let host = headers.first("host") else {
+      return false
+    }
+    let (name, origin) = (Self.hostName(host).lowercased(), headers.first("origin"))
+    // A URL's host is an address if its last label is a number (URL Standard, 3.5).
+    let isAddress = host.hasPrefix("[") || name.allSatisfy { $0 == "." || $0.isNumber }
+    // Names below localhost never reach DNS (RFC 6761, 6.3).
+    let isOwn = isAddress || ".\(name)".hasSuffix(".localhost") || ownHosts.contains(name)
+    // Then the browser has verified the name at a proxy that terminates TLS.
+    let isVerified = headers.contains("sec-fetch-site") || origin?.hasPrefix("https://") == true
+    return !isOwn && !isVerified && !isNamed(origin ?? "http://\(host)")
   }
 
   /// The value of `Access-Control-Allow-Origin`, or nil to omit the header. Without it, a page can
   /// neither read a response nor pass the preflight request that gRPC's content type needs.
   package func allowedOrigin(_ headers: HTTP1Headers) -> String? {
-    let text = headers.first("origin")
-    guard !origins.isEmpty else {
-      let isWithheld = isSecure && !isCORSGiven && isCrossOrigin(headers)
-      return isWithheld ? nil : "*"
+    guard let origins else { return isCrossOrigin(headers) ? nil : "*" }
+    guard !origins.isEmpty else { return "*" }
+    return isNamed(headers.first("origin")) ? headers.first("origin") : nil
+  }
+
+  /// A `Host` header without its port.
+  package static func hostName(_ host: String) -> String {
+    guard let colon = host.lastIndex(of: ":") else { return host }
+    let name = host[..<colon]
+    if name.hasPrefix("["), name.hasSuffix("]") { return String(name.dropFirst().dropLast()) }
+    // More than one colon without brackets is an address, not a name and a port.
+    return name.contains(":") || name.contains("]") ? host : String(name)
+  }
+
+  private func isNamed(_ text: String?) -> Bool {
+    guard let origins else { return false }
+    guard let origin = text.flatMap(WebOrigin.init) else { return origins.isEmpty }
+    return origins.isEmpty || origins.contains { WebOrigin($0) == origin }
+  }
+
+  /// A browser sends `Origin` with every request but a GET from the own origin. Libraries send it
+  /// only in a WebSocket handshake, in which a page cannot change the browser's other headers.
+  private static func isFromBrowser(_ headers: HTTP1Headers) -> Bool {
+    let isMozilla = headers.first("user-agent")?.hasPrefix("Mozilla/") == true
+    let hasLanguage = headers.contains("accept-language")
+    // PowerShell calls itself Mozilla, and Node.js states a language.
+    guard headers.contains("origin") else {
+      return isMozilla && hasLanguage || headers.contains("sec-fetch-site")
     }
-    guard let origin = text.flatMap(WebOrigin.init) else { return nil }
-    return origins.contains { WebOrigin($0) == origin } ? text : nil
+    return !headers.contains("sec-websocket-key") || isMozilla || hasLanguage
   }
 
   private func isCrossOrigin(_ headers: HTTP1Headers) -> Bool {

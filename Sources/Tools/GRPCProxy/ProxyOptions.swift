@@ -124,8 +124,7 @@ struct ProxyOptions {
       throw ConfigurationError(
         "cannot parse --cors \(wrong.goQuoted); expected * or URLs such as https://HOST:PORT")
     }
-    return OriginPolicy(
-      origins: origins, isCORSGiven: !given.isEmpty, isSecure: isSecure, servesUI: false)
+    return OriginPolicy(origins: given.isEmpty ? nil : origins, isSecure: isSecure)
   }
 
   private static func metricsAddress(_ flags: Values) throws -> (ListenAddress, Bool)? {

@@ -2,7 +2,7 @@ import ApusBase
 import ApusObservability
 import EtcdAPI
 import EtcdClient
-import Glibc
+import FoundationEssentials
 import SwiftProtobuf
 import Synchronization
 
@@ -19,10 +19,7 @@ final class ProxyRegistry: Sendable {
   init(address: String, log: EtcdLogger) {
     self.address = address
     self.log = log
-    var name = [CChar](repeating: 0, count: 256)
-    gethostname(&name, name.count - 1)
-    hostName = String(
-      decoding: name.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+    hostName = ProcessInfo.processInfo.hostName
   }
 
   /// The encoded response to `MemberList`.

@@ -33,6 +33,13 @@ import Testing
     return "\(refusal.status) \(refusal.text)"
   }
 
+  @Test(arguments: ["/raft", "/raft/stream/message/2", "/members"])
+  func browsersAreRefused(path: String) {
+    for header in ["Origin", "Accept-Language"] {
+      #expect(decide("POST", path, [header: "x"]).route == .refuse(.browser))
+    }
+  }
+
   @Test func goodRequestsAreRouted() {
     #expect(decide("GET", "/raft/stream/message/2").route == .stream(.message, from: 2))
     #expect(decide("GET", "/raft/stream/msgapp/2").route == .stream(.msgapp, from: 2))

@@ -100,8 +100,8 @@ final class ConcurrencyCall: CallObserver {
       propose(.txn, transaction, writing: checked, Self.answer)
     case .read(let transaction):
       guard let checked = checked(transaction), let caller = caller() else { return }
-      if call.method == .observe, !caller.name.isEmpty {
-        watcher = .client(AuthCaller(established: caller.name))
+      if call.method == .observe {
+        watcher = .client(AuthCaller(established: caller.name, proof: caller.proof))
       }
       call.begin(pipeline.member.confirmationStep)
       pipeline.reads.read(.txn(checked), .linearizable, caller: caller) {

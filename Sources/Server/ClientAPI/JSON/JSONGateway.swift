@@ -27,8 +27,8 @@ final class JSONGateway {
   ///
   /// - Parameter byOwnPage: the web UI asks, whose origin has been checked already.
   func serve(_ exchange: HTTPExchange, path: String, byOwnPage: Bool = false) {
-    let policy = OriginPolicy(
-      settings: pipeline.member.settings.http, isSecure: exchange.connection?.isSecure == true)
+    let policy = pipeline.member.settings.http.originPolicy(
+      isSecure: exchange.connection?.isSecure == true)
     if !byOwnPage, policy.refuses(exchange.headers) {
       return exchange.respond(JSONStatus.response(OriginPolicy.refusal))
     }
@@ -38,9 +38,6 @@ final class JSONGateway {
     guard exchange.method == "POST" else {
       return exchange.respond(
         JSONStatus.response(GRPCStatus(.unimplemented, "Method Not Allowed")))
-    }
-    if !byOwnPage, policy.refusesWrite(route.method, exchange.headers) {
-      return exchange.respond(JSONStatus.response(OriginPolicy.refusal))
     }
     var deadline: Instant?
     if let text = exchange.headers.first("grpc-timeout"), !text.isEmpty {

@@ -92,15 +92,24 @@ struct HTTPRouter {
   /// A page that was loaded from elsewhere may have its name resolve to this member's address: what
   /// comes without TLS must name a host that is expected.
   private func hostRefusal(_ exchange: HTTPExchange) -> PageResponse? {
-    guard !pipeline.member.settings.http.hosts.isEmpty, exchange.connection?.isSecure != true else {
+    guard exchange.connection?.isSecure != true else { return nil }
+    let (settings, header) = (pipeline.member.settings.http, exchange.headers.first("host") ?? "")
+    let text: String
+    if !settings.hosts.isEmpty, !settings.hosts.contains(OriginPolicy.hostName(header)) {
+      text = HTTPSettings.unknownHostText(OriginPolicy.hostName(header))
+    } else if settings.originPolicy(isSecure: false).isForForeignHost(exchange.headers) {
+      text =
+        "apus: this member does not advertise the host name \(JSONValue.quoted(header)), so a "
+        + "browser may not use it without TLS. Use the member's IP address, or add "
+        + "http://HOST:PORT to --cors."
+    } else {
       return nil
     }
-    let host = HTTPSettings.hostName(exchange.headers.first("host") ?? "")
-    guard !pipeline.member.settings.http.hosts.contains(host) else { return nil }
     pipeline.member.log.warn(
-      "rejecting HTTP request to prevent DNS rebinding attacks", ("host", host))
+      "rejecting HTTP request to prevent DNS rebinding attacks",
+      ("host", OriginPolicy.hostName(header)))
     exchange.commonHeaders = []
-    return PageResponse(error: 421, HTTPSettings.unknownHostText(host))
+    return PageResponse(error: 421, text)
   }
 
   // MARK: - Redirections

@@ -87,8 +87,6 @@ extension APIMethod {
     }
   }
 
-  var changesSomething: Bool { ![.reads, .exports, .logsIn].contains(properties.effect) }
-
   /// Whether it changes users, roles or members.
   var changesAccess: Bool {
     let effect = properties.effect

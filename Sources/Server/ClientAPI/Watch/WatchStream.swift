@@ -8,6 +8,12 @@ import StoreActor
 /// A cursor over the outputs of one stream. Their events stay shared with other streams, and become
 /// messages only when the client has taken the earlier ones.
 final class WatchStream: CallObserver {
+  /// On UNAVAILABLE, Go's client logs in again and resumes its watchers (`run` in clientv3's watch.go,
+  /// and `streamClientInterceptor` in retry_interceptor.go).
+  static let loginEnded = EtcdError(
+    .unavailable,
+    "apus: authentication was enabled, or the user has changed: log in and watch again")
+
   let id: UInt64
   let call: Call
   private unowned let service: WatchService
@@ -119,6 +125,9 @@ final class WatchStream: CallObserver {
       } else if let deferred {
         fetchSlice(of: deferred, from: delivery.deferred)
         return false
+      } else if delivery.outputs[position].endsStream {
+        call.fail(Self.loginEnded)
+        break
       } else if isDeferred(delivery.outputs[position], in: delivery) {
         deferBatches(of: delivery)
       } else if let batch = largeBatch(delivery.outputs[position]) {
@@ -145,7 +154,7 @@ final class WatchStream: CallObserver {
     var (messages, bytes) = (FramedMessages(expected: min(total, 2 * Limits.smallResponseBytes)), 0)
     for output in delivery.outputs[position...] {
       guard bytes < Limits.smallResponseBytes, largeBatch(output) == nil,
-        !isDeferred(output, in: delivery)
+        !isDeferred(output, in: delivery), !output.endsStream
       else { break }
       messages.append { writer in
         service.encoder.write(output, term: delivery.term, to: &writer)
@@ -199,4 +208,8 @@ final class WatchStream: CallObserver {
     call.connection?.countUnread()
     return true
   }
+}
+
+extension WatchOutput {
+  fileprivate var endsStream: Bool { if case .loginEnded = self { true } else { false } }
 }

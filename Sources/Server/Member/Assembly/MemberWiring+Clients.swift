@@ -8,6 +8,7 @@ import ApusObservability
 import ApusPeerTransport
 import ApusScheduling
 import EtcdAPI
+import FoundationEssentials
 import RaftActor
 import StoreActor
 import Synchronization
@@ -78,12 +79,18 @@ extension MemberWiring {
     return max(64, Int(clamping: limit) - reserved)
   }
 
+  private var ownHosts: Set<String> {
+    let urls = configuration.advertiseClientURLs + configuration.advertisePeerURLs
+    let names = urls.map(\.host) + configuration.hostWhitelist + [ProcessInfo.processInfo.hostName]
+    return Set(names.map { $0.lowercased() })
+  }
+
   private var httpSettings: HTTPSettings {
     HTTPSettings(
-      origins: configuration.corsOrigins, hosts: configuration.hostWhitelist,
+      origins: configuration.corsOrigins, ownHosts: ownHosts, hosts: configuration.hostWhitelist,
       servesGateway: configuration.enableGRPCGateway,
       servesProfiles: configuration.enableProfiles || configuration.logging.level <= .debug,
-      servesUI: configuration.enableUI, isCORSGiven: configuration.isCORSGiven,
+      servesUI: configuration.enableUI,
       commandLine: LoggedSettings.arguments(ProcessArguments.all))
   }
 }

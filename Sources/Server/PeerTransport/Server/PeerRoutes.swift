@@ -24,6 +24,7 @@ public struct PeerRefusal: Equatable, Sendable {
   static func wrongVerb(allow: String) -> PeerRefusal {
     PeerRefusal(status: 405, text: "Method Not Allowed", allow: allow)
   }
+  static let browser = PeerRefusal(status: 421, text: "the peer port does not serve browsers")
   static let incompatibleVersion = PeerRefusal(status: 412, text: incompatibleVersionText)
   static let clusterMismatch = PeerRefusal(status: 412, text: clusterMismatchText)
   /// Also returned for a message to a former member at this address. etcd 3.6 and later return 403
@@ -81,6 +82,11 @@ struct PeerRouter {
   func decide(
     _ head: HTTP1RequestHead, standing: (MemberID) -> Standing
   ) -> PeerDecision {
+    // A web page reaches a plaintext port through DNS rebinding. Browsers send these headers with
+    // its requests, and no peer does.
+    if head.headers.contains("origin") || head.headers.contains("accept-language") {
+      return PeerDecision(route: .refuse(.browser))
+    }
     let path = head.path
     switch path {
     case "/raft": return decidePost(head, .message)

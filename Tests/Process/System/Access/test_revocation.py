@@ -1,15 +1,18 @@
 """Access that is taken away ends: for tokens, watchers, certificates and the leases of other users."""
 
+import contextlib
 import http.client
 import json
 import re
 import signal
 import ssl
+import subprocess
 
 import grpc
 import pytest
-from kit import Cluster, open_channel, until
+from kit import APUSCTL, ETCDCTL, RELEASES, Cluster, open_channel, until
 from kit.certificates import Authority
+from kit.grpc_proxy import GRPCProxy
 from kit.users import ROOT, enable, jwt_flag, login, post
 
 DENIED = "etcdserver: permission denied"
@@ -116,6 +119,51 @@ def test_watchers_wait_for_their_permission_and_miss_nothing(watched):
     for message in ("paused a watch", "resumed a watch"):
         pattern = message + r'.*"user":"app","remote-addr":"127.0.0.1:\d+","key":"app/e/1"'
         until(lambda pattern=pattern: len(re.findall(pattern, member.log_text())) == 2, what=message)
+
+
+def test_watchers_end_with_their_password(watched):
+    cluster, *streams = watched
+    cluster.ctl(*ROOT, "user", "passwd", "app", "--interactive=false", stdin="new\n", check=True)
+    cluster.ctl(*ROOT, "put", "app/e/1", "secret", check=True)
+    for stream in streams:
+        with pytest.raises(grpc.RpcError, match="log in and watch again") as ended:
+            next(stream)
+        assert ended.value.code() == grpc.StatusCode.UNAVAILABLE
+
+
+@pytest.mark.parametrize("program", [ETCDCTL["3.5"], APUSCTL, *(folder / "etcdctl" for folder in RELEASES.values())],
+                         ids=["etcdctl", "apusctl", *RELEASES])
+@pytest.mark.parametrize("is_proxied", [False, True])
+def test_stock_clients_log_in_again_and_miss_nothing(program, is_proxied, tmp_path):
+    """The client with the password continues. The one without a login gets no later event."""
+    with Cluster(["apus"], flags=["--bcrypt-cost=4"]) as cluster, contextlib.ExitStack() as stack:
+        endpoint = stack.enter_context(GRPCProxy(cluster.endpoints)).endpoint if is_proxied else cluster.endpoints[0]
+
+        def watch(name, *flags):
+            output = stack.enter_context((tmp_path / name).open("w"))
+            command = [program, "--endpoints", endpoint, *flags, "watch", "--rev=1", "k"]
+            process = stack.enter_context(subprocess.Popen(command, stdout=output, stderr=subprocess.DEVNULL, env={}))
+            stack.callback(process.kill)
+            return process
+
+        def values(name):
+            return (tmp_path / name).read_text().split()[2::3]
+
+        def put(value):
+            cluster.ctl(*ROOT, "put", "k", value, check=True)
+            until(lambda: value in values("user"), 20, value)
+
+        cluster.ctl("user", "add", "root:rootpw", check=True)
+        watch("user", *ROOT)
+        stranger = watch("stranger")
+        put("open")
+        until(lambda: values("stranger"))
+        cluster.ctl("auth", "enable", check=True)
+        put("enabled")
+        cluster.ctl(*ROOT, "user", "passwd", "root", "--interactive=false", stdin="rootpw\n", check=True)
+        put("set-again")
+        assert stranger.wait(20) != 0
+        assert (values("user"), values("stranger")) == (["open", "enabled", "set-again"], ["open"])
 
 
 @pytest.mark.extended

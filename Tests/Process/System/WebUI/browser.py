@@ -42,7 +42,7 @@ class Browser:
              PROGRAM, "--headless=new", "--no-sandbox", "--remote-debugging-pipe", f"--user-data-dir={self.folder}",
              "--no-first-run", "--no-proxy-server", "--disable-background-networking", "--disable-component-update",
              "--disable-sync", "--disable-dev-shm-usage", "--disable-gpu", "--hide-scrollbars", "--ignore-certificate-errors",
-             "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost", "about:blank"],
+             "--host-resolver-rules=MAP rebound.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost", "about:blank"],
             stdin=to_browser, stdout=from_browser, stderr=subprocess.DEVNULL)
         for end in (to_browser, from_browser):
             os.close(end)

@@ -54,12 +54,12 @@ def encoded(text):
     return base64.b64encode(text.encode()).decode()
 
 
-def attempt(page, cluster, origin):
+def attempt(page, cluster, origin, target=None):
     """The ways in which a page of this origin could write, and those in which it could read."""
     url = cluster.members[0].client_url
 
     def send(way, path, body):
-        return page.run(f"({WAYS}).{way}({json.dumps(url + path)}, {json.dumps(body)}).catch(() => '')")
+        return page.run(f"({WAYS}).{way}({json.dumps((target or url) + path)}, {json.dumps(body)}).catch(() => '')")
 
     def ctl(*words):
         return cluster.ctl(*words, endpoints=[url], check=True).stdout
@@ -75,7 +75,7 @@ def attempt(page, cluster, origin):
     return {key.removeprefix("by/") for key in ctl("get", "--prefix", "by/", "--keys-only").split()}, read
 
 
-@pytest.mark.parametrize("scheme, names_origin", [("https", False), ("https", True), ("http", True)])
+@pytest.mark.parametrize("scheme, names_origin", [("https", False), ("https", True), ("http", False), ("http", True)])
 def test_only_the_own_origin_and_named_origins_are_served(tmp_path, scheme, names_origin):
     authority = Authority(tmp_path)
     authority.sign("server")
@@ -93,6 +93,9 @@ def test_only_the_own_origin_and_named_origins_are_served(tmp_path, scheme, name
             assert attempt(page, cluster, own) == everything
             if names_origin:
                 assert attempt(page, cluster, f"http://localhost:{named}") == everything
+            if scheme == "http":
+                rebound = own.replace("127.0.0.1", "rebound.test")
+                assert attempt(page, cluster, rebound, target=rebound) == (set(), set())
             # The web UI under another name, as behind a port forward.
             page.open(own.replace("127.0.0.1", "localhost") + "/ui")
             page.wait_text("m1")

@@ -116,7 +116,7 @@ extension World {
       watchers[number].next = revision
     case .refused(let reason, _):
       throw Violation(.watch, "watcher \(number) was refused: \(reason)")
-    case .denied: throw Violation(.watch, "watcher \(number) has lost a permission")
+    case .denied, .loginEnded: throw Violation(.watch, "watcher \(number) has lost a permission")
     case .damaged: throw Violation(.watch, "watcher \(number) was told of a damaged value")
     case .canceled: break
     }

@@ -166,7 +166,7 @@ import Testing
       case .refused:
         #expect(requests[stream]?.isEmpty == false)
         requests[stream]?.removeFirst()
-      case .damaged, .denied: Issue.record("nothing is damaged or denied")
+      case .damaged, .denied, .loginEnded: Issue.record("nothing is damaged or denied")
       case .canceled(let id, _): clients[stream]?[id] = nil
       case .compacted(let id, let revision, _):
         compactions += 1

@@ -129,6 +129,7 @@ extension WatchOutput {
     case .compacted(let id, let revision, let wasSuspended):
       "compacted \(id) \(revision)" + (wasSuspended ? " while suspended" : "")
     case .denied(let id): "denied \(id)"
+    case .loginEnded: "login ended"
     case .damaged(let id): "damaged \(id)"
     case .progress(let id, let revision): "progress \(id) @\(revision)"
     case .events(let batch):

@@ -31,7 +31,7 @@ final class ClientConnection: GRPCServerDelegate {
   /// The name of an anonymous client in logs and metrics.
   private(set) lazy var clientName =
     ownName.map { "certificate:\($0)" }
-    ?? "address:\(HTTPSettings.hostName(stream.peerAddress))"
+    ?? "address:\(OriginPolicy.hostName(stream.peerAddress))"
   private let endpoint: ClientEndpoint
   @exclusivity(unchecked) private var sniffer: ProtocolSniffer? = ProtocolSniffer()
   private(set) var session: GRPCServerSession?
@@ -375,6 +375,6 @@ final class ClientConnection: GRPCServerDelegate {
   }
 
   private var originPolicy: OriginPolicy {
-    OriginPolicy(settings: endpoint.services.pipeline.member.settings.http, isSecure: isSecure)
+    endpoint.services.pipeline.member.settings.http.originPolicy(isSecure: isSecure)
   }
 }

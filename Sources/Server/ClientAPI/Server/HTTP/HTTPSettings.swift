@@ -1,11 +1,14 @@
 import ApusBase
 import ApusHTTP
+import ApusHTTP1
 import StoreActor
 
 /// What of the configuration concerns plain HTTP.
 public struct HTTPSettings: Sendable {
-  /// The origins that `--cors` names; empty for `*`. See ``OriginPolicy``.
-  public var origins: [String] = []
+  /// The origins that `--cors` names; empty for `*`, and nil without the flag. See ``OriginPolicy``.
+  public var origins: [String]?
+  /// The host names under which browsers may reach a plaintext port, in lower case.
+  public var ownHosts: Set<String> = []
   /// Names a request without TLS may ask for; empty = all.
   public var hosts: [String] = []
   /// Whether the API is served in JSON.
@@ -13,32 +16,25 @@ public struct HTTPSettings: Sendable {
   public var servesProfiles = false
   /// Whether the web UI is served.
   public var servesUI = true
-  /// Whether `--cors` was set explicitly.
-  public var isCORSGiven = false
   /// The program and its arguments.
   public var commandLine: [String] = []
 
   public init(
-    origins: [String] = [], hosts: [String] = [], servesGateway: Bool = true,
-    servesProfiles: Bool = false, servesUI: Bool = true, isCORSGiven: Bool = false,
+    origins: [String]? = nil, ownHosts: Set<String> = [], hosts: [String] = [],
+    servesGateway: Bool = true, servesProfiles: Bool = false, servesUI: Bool = true,
     commandLine: [String] = []
   ) {
     self.origins = origins
+    self.ownHosts = ownHosts
     self.hosts = hosts
     self.servesGateway = servesGateway
     self.servesProfiles = servesProfiles
     self.servesUI = servesUI
-    self.isCORSGiven = isCORSGiven
     self.commandLine = commandLine
   }
 
-  /// A Host header without its port.
-  static func hostName(_ host: String) -> String {
-    guard let colon = host.lastIndex(of: ":") else { return host }
-    let name = host[..<colon]
-    if name.hasPrefix("["), name.hasSuffix("]") { return String(name.dropFirst().dropLast()) }
-    // More than one colon without brackets is an address, not a name and a port.
-    return name.contains(":") || name.contains("]") ? host : String(name)
+  func originPolicy(isSecure: Bool) -> OriginPolicy {
+    OriginPolicy(origins: origins, ownHosts: ownHosts, isSecure: isSecure)
   }
 
   /// etcd's words.

@@ -1,5 +1,6 @@
 import ApusBase
 import ApusHTTP
+import ApusHTTP1
 import Testing
 
 @testable import ApusClientAPI
@@ -10,7 +11,7 @@ import Testing
     ("[::1]:2379", "::1"), ("::1", "::1"), ("[::1]", "[::1]"), ("", ""), ("a:", "a"),
   ])
   func hostNames(header: String, name: String) {
-    #expect(HTTPSettings.hostName(header) == name)
+    #expect(OriginPolicy.hostName(header) == name)
   }
 
   @Test(arguments: [
