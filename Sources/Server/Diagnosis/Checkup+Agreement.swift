@@ -3,7 +3,7 @@
 import ApusBase
 
 extension Checkup {
-  private static let comparisonAdvice =
+  static let comparisonAdvice =
     "do not remove a member yet; follow docs/operate/corruption.md#compare-the-members"
 
   /// Reports the members' own comparisons, and compares the revisions that they state.
@@ -19,7 +19,8 @@ extension Checkup {
     if !doubters.isEmpty {
       outcome.warn(
         "\(doubters.labels) met an entry that releases of etcd apply differently, and the voters "
-          + "have not been found equal since", "if this lasts, \(comparisonAdvice)")
+          + "have not been found equal since",
+        "if this lasts for minutes after a write, \(comparisonAdvice)")
     }
     guard figures.members.count > 1 else { return }
     compareRevisions(of: "keys", figures, &outcome) {

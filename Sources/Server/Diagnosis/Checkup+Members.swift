@@ -222,17 +222,17 @@ extension Checkup {
     for alarm in alarms {
       let name =
         figures.members.first { $0.id == alarm.member }?.label ?? String(alarm.member, radix: 16)
-      outcome.warn(
-        "\(alarm.name) is raised by \(name)", Self.advice(alarm: alarm.name), isCritical: true)
+      outcome.warn("\(alarm.name) is raised by \(name)", advice(on: alarm), isCritical: true)
     }
     return outcome
   }
 
-  private static func advice(alarm: String) -> String {
-    switch alarm {
+  private static func advice(on alarm: ClusterFigures.Alarm) -> String {
+    switch alarm.name {
     case "NOSPACE":
       "writes are rejected; run apusctl compaction REVISION, apusctl defrag --cluster, then "
         + "apusctl alarm disarm"
+    case "CORRUPT" where alarm.member == 0: comparisonAdvice
     case "CORRUPT":
       "its data differs from the other members' data; remove it with apusctl member remove, move "
         + "its data directory aside and add it again"

@@ -11,7 +11,7 @@ public struct Dispute: Equatable, Sendable {
     case permissionUnderAlarm = "a request without permission during an alarm"
     case permissionAfterDispute = "a request without permission, while users or roles may differ"
     case transactionPermissions = "a transaction that lacks permission for a part of it"
-    case outdatedLogin = "a lease revocation with an outdated login"
+    case outdatedLogin = "a deletion or a lease revocation with an outdated login"
     case twoAlarms = "a write after two kinds of alarm were raised"
     case nestedPutWithoutSpace = "a put in a nested transaction during the NOSPACE alarm"
     case unavailableRevision = "a transaction that reads a compacted or future revision"
@@ -54,6 +54,11 @@ extension StateMachine {
       return note(.permissionUnderAlarm, concernsUsers: !writesData)
     }
     if isDenied, dispute?.concernsUsers == true { return note(.permissionAfterDispute) }
+    if failure == nil, laxest.acceptsOutdatedLoginsUnderAlarm, alarms.alarms.stopWrites,
+      auth.isEnabled, envelope.authRevision < auth.revision, writesData, kind != .compaction
+    {
+      return note(.outdatedLogin)
+    }
     if writesData, laxest.heedsOneAlarm, alarms.isAmbiguous { return note(.twoAlarms) }
     let lacksRevision = failure == .compacted || failure == .futureRevision
     guard kind == .txn, lacksRevision || alarms.contains(.nospace),

@@ -311,14 +311,17 @@ public struct StateMachine<Records: RecordStore> {
     }
   }
 
-  /// Returns the user who proposed the entry.
+  /// Returns the user who proposed the entry, as the rules during an alarm see that user.
   private func caller(
     of envelope: InternalRequestEnvelope, _ kind: InternalRequestEnvelope.Kind
   ) -> AuthCaller {
     let caller = envelope.caller
-    guard settings.imitatesOldestEtcd, rules.maySkipPermissionsUnderAlarm, alarms.onlyKind != .none
-    else { return caller }
-    return kind.onlyReads ? caller : caller.trusted
+    guard alarms.onlyKind != .none, rules.maySkipPermissionsUnderAlarm, !kind.onlyReads else {
+      return caller
+    }
+    if settings.imitatesOldestEtcd { return caller.trusted }
+    let isAccepted = rules.acceptsOutdatedLoginsUnderAlarm && !caller.isAnonymous
+    return isAccepted ? AuthCaller(established: caller.name) : caller
   }
 
   /// A member announces itself at each start, after which it enforces the graver of its alarms.

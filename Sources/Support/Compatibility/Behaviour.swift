@@ -36,6 +36,9 @@ public struct Behaviour: Hashable, Sendable {
   /// (etcd#22386), and Apus 0.7.0 under the rules of any 3.5. Apus cannot know whether a member
   /// has, so it always checks, and proposes no request that it would refuse.
   public let maySkipPermissionsUnderAlarm: Bool
+  /// Because of that, it applies a deletion although users or roles have changed since the caller
+  /// logged in. Clients that have the permission rely on this, so Apus does the same for them.
+  public internal(set) var acceptsOutdatedLoginsUnderAlarm: Bool
   /// An alarm of an unknown kind makes a member of 3.5 exit, which a cluster of 3.4 may have.
   public let endsAtUnknownAlarms: Bool
   /// Permissions are also checked in nested transactions.
@@ -88,6 +91,7 @@ public struct Behaviour: Hashable, Sendable {
     }
     heedsOneAlarm = !since((3, 6, 0))
     maySkipPermissionsUnderAlarm = !since((3, 6, 0))
+    acceptsOutdatedLoginsUnderAlarm = !since((3, 5, 36), (3, 6, 0))
     endsAtUnknownAlarms = !since((3, 6, 0))
     guardsNestedTxns = since((3, 4, 42), (3, 5, 28), (3, 6, 9))
     guardsPutsInTxns = since((3, 4, 44), (3, 5, 30), (3, 6, 11))

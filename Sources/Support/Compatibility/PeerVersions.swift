@@ -11,7 +11,7 @@ public struct VersionAnswer: Hashable, Sendable {
     (self.server, self.clusterVersion) = (server, clusterVersion)
   }
 
-  var isEtcd: Bool { isNewestEtcd || server.release ?? .ownRules != .ownRules }
+  public var isEtcd: Bool { isNewestEtcd || server.release ?? .ownRules != .ownRules }
 }
 
 /// Each peer's latest answer, and what follows from those answers.

@@ -36,7 +36,7 @@ public enum RecordedRule: Hashable, Sendable {
   /// No member is older than Apus.
   public static let newest = RecordedRule.oldest(.ownRules)
 
-  /// The rule of a cluster whose members report this, for a joiner that has yet to see the log.
+  /// The rule of a cluster whose members report this, for a member that has yet to see its record.
   public init?(assumedFrom reports: [ReportedVersion]) {
     let rules: [RecordedRule] = reports.map {
       $0.release.map { .oldest($0, $0.needsMark ? .present : .unstated) } ?? .held($0.version)
@@ -87,12 +87,16 @@ public enum RecordedRule: Hashable, Sendable {
   var behaviour: Behaviour {
     var rules = release.behaviour
     if release.needsMark, presence != .present { rules.guardsNestedTxns = true }
+    // Without etcd, the members must agree with the logs and the members of Apus 0.7.0.
+    if presence ?? .left == .left {
+      rules.acceptsOutdatedLoginsUnderAlarm = rules.maySkipPermissionsUnderAlarm
+    }
     return rules
   }
 
   /// A patch that is newer than the table may have closed any gap that its predecessors had. So
   /// beside it, Apus refuses whatever its own release refuses.
   var applyRules: Behaviour {
-    presence != nil && release > release.checkedPatch ? .complete : behaviour
+    presence ?? .left != .left && release > release.checkedPatch ? .complete : behaviour
   }
 }

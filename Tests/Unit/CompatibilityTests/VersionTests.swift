@@ -114,7 +114,6 @@ extension VersionState {
     #expect(before.applyRules.heedsOneAlarm && !after.applyRules.heedsOneAlarm)
     #expect(before.record(among: ours, etcd, hasEtcd: true) == rule)
     #expect(after.record(among: ours, "3.5.9") == "3.5.9")
-    #expect(Release(rule)?.behaviour == before.applyRules, "as release 0.4.0 reads it")
     #expect(before.record(among: ours, "3.7.1") == nil)
     #expect(after.record(among: ours, etcd) == nil)
     #expect(after.record(among: ours) == nil)
@@ -171,7 +170,12 @@ extension VersionState {
     #expect(cluster(version, rule: "\(checked)").applyRules == checked.behaviour)
     let later = cluster(version, rule: "\(checked.minorText).\(checked.patch + 1)")
     #expect(later.applyRules == .complete && later.oldestRules == checked.behaviour)
-    #expect(cluster(version, rule: "\(checked.minorText).999").applyRules == checked.behaviour)
+  }
+
+  @Test(arguments: [("3.5.35", true), ("3.5.36", false), ("3.5.37+left", true), ("3.5.999", true)])
+  func outdatedLoginsAreRefusedOnlyBesideAnEtcdThatRefusesThem(rule: String, isAccepted: Bool) {
+    let rules = cluster("3.5.0", rule: rule).applyRules
+    #expect(rules.acceptsOutdatedLoginsUnderAlarm == isAccepted && rules.heedsOneAlarm)
   }
 
   @Test func peersAreToldOfAReleaseWithTheSameRules() {

@@ -123,9 +123,7 @@ extension ExistingCluster {
   mutating func checkVersions(
     isAdmitted: Bool, timeout: Duration, _ runtime: any ProtocolRuntime
   ) async throws {
-    let bodies = try await members.filter { $0.id != local }.compactMap(\.peerURLs.first)
-      .concurrentCompactMap { try await runtime.get($0, "/version", timeout: timeout) }
-      .filter { $0.status == 200 }.map(\.body)
+    let bodies = try await runtime.versionPages(of: members, but: local, timeout: timeout)
     let answers = bodies.compactMap(VersionAnswer.init(page:))
     // Like etcd's `isCompatibleWithVers`, this passes over a member that knows no version yet.
     let decided = answers.compactMap(\.clusterVersion)
@@ -135,6 +133,17 @@ extension ExistingCluster {
       throw ConfigurationError(ClusterVersionWindow.refusal(decided))
     }
     rule = RecordedRule(assumedFrom: answers.map(\.server))
+  }
+}
+
+extension ProtocolRuntime {
+  /// The bodies of `/version` of the other members that respond.
+  func versionPages(of members: [MemberRecord], but own: MemberID, timeout: Duration) async throws
+    -> [Bytes]
+  {
+    try await members.filter { $0.id != own }.compactMap(\.peerURLs.first)
+      .concurrentCompactMap { try await self.get($0, "/version", timeout: timeout) }
+      .filter { $0.status == 200 }.map(\.body)
   }
 }
 

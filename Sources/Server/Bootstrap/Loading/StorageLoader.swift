@@ -56,6 +56,22 @@ package struct StorageLoader: Sendable {
     return options
   }
 
+  /// A store of etcd does not say which patch the other members run. But this member must apply the
+  /// entries that it has missed as they did, before it can record their release in the log.
+  private func ruleOfEtcdPeers(of member: MemberID, _ membership: Membership) throws
+    -> RecordedRule?
+  {
+    guard membership.versions.rule == nil, membership.versions.oldestEtcd != nil,
+      membership.members.count > 1
+    else { return nil }
+    let (members, timeout) = (membership.members, configuration.electionTimeout)
+    let pages = try LoopRuntime.run(dialing: dialing, log: log) {
+      try await $0.versionPages(of: members, but: member, timeout: timeout)
+    }
+    let etcd = pages.compactMap(VersionAnswer.init(page:)).filter(\.isEtcd)
+    return RecordedRule(assumedFrom: etcd.map(\.server))
+  }
+
   // MARK: - Start
 
   package func load(_ plan: MemberStart.Plan, from directory: DataDirectory) throws -> MemberStorage
@@ -195,7 +211,7 @@ package struct StorageLoader: Sendable {
     // Only now, because the previous release must still be able to start after a failure above.
     try backend.upgradeFormat(log: self.log)
     try machine.kv.store.buffers.renew()
-    machine.assume(joining?.rule)
+    machine.assume(try joining?.rule ?? ruleOfEtcdPeers(of: member, machine.membership))
     if !machine.lessor.missingLeases.isEmpty {
       self.log.warn(
         "failed to attach a lease: keys name leases that are not in the store, and stay until they are "

@@ -59,20 +59,35 @@ package actor CorruptionChecker: ProtocolActor {
   }
 
   private func compareAllData(in term: Term) async throws {
-    switch try await compare(with: kin.peers(), among: host.store.membership.members.count) {
-    case nil: break
-    case (.equal(let compared), _)?:
+    guard let survey = try await survey(kin.peers()) else { return }
+    var comparison = LeaderComparison(
+      memberCount: host.store.membership.members.count, own: host.owner.nodeID, first: survey.first)
+    for (peer, hash) in survey.answers { comparison.add(peer, hash) }
+    switch comparison.verdict(second: survey.second) {
+    case .equal(let compared):
       log.info("finished peer corruption check", ("number-of-peers-checked", compared))
-    case (.corrupt(let suspects), let revision)?: raise(suspects, at: revision, in: term)
+    case .corrupt(let suspects): raise(suspects, at: survey.second.hash.revision, in: term)
     }
+  }
+
+  /// The peers' hashes at one revision, between two of this member's own. The second of those follows
+  /// a linearizable read. Returns nil if this member cannot hash its data.
+  private func survey(_ peers: [MemberRecord]) async throws
+    -> (first: KeyValueHash, answers: [(MemberID, MemberHash)], second: MemberHash)?
+  {
+    if let first = await host.hash(at: 0, linearizable: false)?.hash {
+      let answers = try await hashes(of: peers, at: first.revision, isComputed: true)
+      if let second = await host.hash(at: 0, linearizable: true) { return (first, answers, second) }
+    }
+    log.warn("failed to hash the member's own data")
+    return nil
   }
 
   /// Logs each dispute, and repeats the comparison until it has found all voters equal.
   private func settleDisputes() async throws {
-    let interval = host.configuration.electionTimeout
     var (logged, isOpen, due) = (Dispute?.none, false, Instant.zero)
     while true {
-      try await runtime.sleep(for: interval)
+      try await runtime.sleep(for: host.configuration.electionTimeout)
       if let dispute = host.dispute, dispute != logged {
         (logged, isOpen) = (dispute, true)
         host.metrics.disputedIndex.set(Int64(clamping: dispute.index))
@@ -83,51 +98,57 @@ package actor CorruptionChecker: ProtocolActor {
       guard isOpen, let logged, runtime.now >= due, host.raft.leader != 0 else { continue }
       let began = runtime.now
       isOpen = try await !settle(logged)
-      due = runtime.now + max(interval * 5, (runtime.now - began) * Self.pauseFactor)
+      due = runtime.now + max(pauseMin, (runtime.now - began) * Self.pauseFactor)
       if !isOpen { host.metrics.disputedIndex.set(0) }
     }
   }
 
-  /// Returns whether all voters have this member's keys. Only a difference between voters raises the
-  /// alarm, because a learner must not stop the cluster.
+  private var pauseMin: Duration { host.configuration.electionTimeout * 5 }
+
+  /// Returns whether all voters have this member's keys.
   private func settle(_ dispute: Dispute) async throws -> Bool {
     let (own, voters) = (host.owner.nodeID, host.store.membership.confState.voters)
     let others = voters.filter { $0 != own }
+    guard !others.isEmpty else { return true }
     let peers = await kin.peers().filter { others.contains($0.id) }
-    switch try await compare(with: peers, among: others.count + 1) {
-    case (.equal(others.count), let revision)?:
-      let advice =
-        dispute.concernsUsers ? "; run \"apusctl doctor\" to compare users and roles" : ""
-      log.info(
-        "the voters have this member's keys\(advice)", ("index", dispute.index),
-        ("revision", revision))
-      return true
-    case (.corrupt(let suspects), let revision)? where voters.contains(own):
-      raise(suspects, at: revision)
-    case (.corrupt, let revision)?:
+    guard let (first, answers, second) = try await survey(peers) else { return false }
+    let comparable = answers.filter { $1.hash.compactRevision == first.compactRevision }
+    let unequal = comparable.filter { $1.hash.hash != first.hash }
+    var differing = answers.filter { $1.current > second.current }.map(\.0)
+    if differing.isEmpty { differing = try await lasting(unequal, of: peers, at: first.revision) }
+    let revision = ("revision", second.current)
+    guard differing.isEmpty else {
       log.error(
-        "this learner's data differs from a voter's; do not promote it", ("revision", revision))
-    case (.equal, _)?, nil: break
+        "this member's keys differ from those of other voters; see "
+          + "docs/operate/corruption.md#compare-the-members", ("member-ids", differing.map(\.hex)),
+        revision)
+      // The alarm names no member, because the majority may have applied a forbidden request. A
+      // learner raises none, because it must not stop the cluster.
+      if voters.contains(own),
+        differing.contains(where: host.store.membership.confState.voters.contains)
+      {
+        host.raiseAlarm(for: 0)
+      }
+      return false
     }
-    return false
+    guard unequal.isEmpty, comparable.count == others.count else { return false }
+    let advice = dispute.concernsUsers ? "; run \"apusctl doctor\" to compare users and roles" : ""
+    log.info("the voters have this member's keys\(advice)", ("index", dispute.index), revision)
+    return true
   }
 
-  /// Returns nil if this member cannot hash its own data.
-  private func compare(with peers: [MemberRecord], among memberCount: Int) async throws
-    -> (HashComparison.Verdict, revision: Int64)?
-  {
-    if let first = await host.hash(at: 0, linearizable: false)?.hash {
-      var comparison = LeaderComparison(
-        memberCount: memberCount, own: host.owner.nodeID, first: first)
-      for (peer, hash) in try await hashes(of: peers, at: first.revision, isComputed: true) {
-        comparison.add(peer, hash)
-      }
-      if let second = await host.hash(at: 0, linearizable: true) {
-        return (comparison.verdict(second: second), second.hash.revision)
-      }
-    }
-    log.warn("failed to hash the member's own data")
-    return nil
+  /// The peers that give the same answer after a pause. While an older etcd compacts a store without
+  /// keys, its hash is wrong and changes (`len(keep) > 0` in `HashByRev` of mvcc/kvstore.go).
+  private func lasting(
+    _ answers: [(MemberID, MemberHash)], of peers: [MemberRecord], at revision: Int64
+  ) async throws -> [MemberID] {
+    guard !answers.isEmpty else { return [] }
+    try await runtime.sleep(for: pauseMin)
+    let earlier = Dictionary(uniqueKeysWithValues: answers)
+    return try await hashes(
+      of: peers.filter { earlier[$0.id] != nil }, at: revision, isComputed: true
+    )
+    .filter { $1.hash == earlier[$0]?.hash }.map(\.0)
   }
 
   /// Compares the newest compaction, and older ones as long as not every member could be compared.
@@ -175,10 +196,7 @@ package actor CorruptionChecker: ProtocolActor {
   }
 
   private func raise(_ suspects: [MemberID], at revision: Int64, in term: Term) {
-    if host.raft.role == .leader, host.raft.term == term { raise(suspects, at: revision) }
-  }
-
-  private func raise(_ suspects: [MemberID], at revision: Int64) {
+    guard host.raft.role == .leader, host.raft.term == term else { return }
     // An alarm for a member that was removed during the check would stop an intact cluster.
     for suspect in suspects where !host.store.membership.removed.contains(suspect) {
       log.error(

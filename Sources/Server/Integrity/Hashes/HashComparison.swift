@@ -67,8 +67,8 @@ struct HashComparison: Sendable {
   }
 }
 
-/// A comparison as etcd's leader makes it: a member's own hash before and after a linearizable read,
-/// and those of the others in between.
+/// The periodic comparison of a leader: its own hash before and after a proof of leadership, and those
+/// of the others in between.
 struct LeaderComparison: Sendable {
   private var comparison: HashComparison
   private let first: KeyValueHash
@@ -84,7 +84,7 @@ struct LeaderComparison: Sendable {
     comparison.add(id, answer.hash)
   }
 
-  /// - Parameter second: the member's own, taken after all answers had come in.
+  /// - Parameter second: the leader's own, taken after all answers had come in.
   func verdict(second: MemberHash) -> HashComparison.Verdict {
     var suspects: [MemberID] = []
     if second.hash.revision == first.revision,
@@ -92,7 +92,7 @@ struct LeaderComparison: Sendable {
     {
       suspects.append(comparison.own.id)
     }
-    // The linearizable read has seen every entry that another member had applied before it.
+    // Nobody knows more than a leader that has just proved itself.
     for (id, answer) in answers
     where answer.current > second.current
       || answer.hash.compactRevision > second.hash.compactRevision

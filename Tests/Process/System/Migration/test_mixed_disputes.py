@@ -1,14 +1,15 @@
 """Requests that some releases of etcd apply and others refuse. Apus refuses them, and notices if an etcd has not."""
 
 import re
+import signal
 import subprocess
 
 import grpc
 import pytest
 from kit import PROGRAMS, Cluster, protos
 from kit.diagnosis import doctor
-from kit.swaps import ETCDS, minor_version, rpc
-from kit.users import ROOT, enable, post
+from kit.swaps import ETCDS, minor_version, rpc, wait_for_version
+from kit.users import ROOT, enable, login, post
 
 from .mixed_clusters import until
 
@@ -60,7 +61,7 @@ def test_a_deletion_without_a_login_during_an_alarm(kind):
             assert not alarms(ours[0])
         else:
             ours[0].wait_log(DISPUTED)
-            assert until(lambda: alarms(ours[0]), 30) == {etcd.status()["header"]["member_id"]}
+            assert until(lambda: alarms(ours[0]), 30) == {0}
             assert "the keys differ" in integrity(cluster)
 
 
@@ -81,7 +82,7 @@ def test_a_learner_that_differs_raises_no_alarm():
         learner.wait_ready()
         fill_and_raise_alarm(cluster)
         post(etcd, "kv/deleterange", key=b"secret")
-        learner.wait_log("this learner's data differs")
+        learner.wait_log("this member's keys differ")
         assert not alarms(etcd)
 
 
@@ -101,3 +102,36 @@ def test_a_takeover_replays_no_deletion_that_etcd_has_refused(kind):
         member.start()
         until(lambda: rpc(member, "Auth.AuthStatus", protos.load().rpc.AuthStatusRequest()), 30)
         assert has_secret(member)
+
+
+def test_a_takeover_catches_up_by_the_rules_of_the_other_members():
+    """etcd 3.5.1 needs no read permission for `prev_kv` in a transaction."""
+    with Cluster(("etcd35",) * 3, flags=FLAGS) as cluster:
+        wait_for_version(cluster.members[0], "3.5")
+        enable(cluster)
+        cluster.ctl(*ROOT, "role", "grant-permission", "app", "write", "secret", check=True)
+        leader, swapped = cluster.leader(), cluster.followers()[0]
+        swapped.stop()
+        put = {"request_put": {"key": b"secret", "prev_kv": True}}
+        assert post(leader, "kv/txn", login(leader.endpoint), success=[put])["succeeded"]
+        swapped.kind = "apus"
+        swapped.start().wait_log("the voters have this member's keys")
+        assert has_secret(swapped) and not alarms(swapped)
+
+
+def test_keys_that_differ_at_equal_revisions_raise_the_alarm():
+    """Only the etcd that receives it refuses a transaction with an impossible range. Its next deletion evens the revisions."""
+    with Cluster(("etcd35", "etcd35", "apus"), flags=FLAGS) as cluster:
+        receiver, _, ours = cluster.members
+        wait_for_version(ours, "3.5")
+        cluster.ctl("put", "k", "v", check=True)
+        cluster.wait_applied()
+        cluster.move_leader(receiver)
+        ours.signal(signal.SIGSTOP)
+        delete, read = {"request_delete_range": {"key": b"k"}}, {"request_range": {"key": b"k", "revision": 99}}
+        assert "future revision" in str(post(receiver, "kv/txn", success=[read, delete]))
+        post(receiver, "kv/put", key=b"other")
+        post(receiver, "kv/deleterange", key=b"k")
+        ours.signal(signal.SIGCONT)
+        ours.wait_log("this member's keys differ", 40)
+        until(lambda: "CORRUPT" in cluster.ctl("alarm", "list").stdout)

@@ -171,6 +171,21 @@ private func nested(_ operation: Etcdserverpb_RequestOp, levels: Int) -> Etcdser
     #expect(applier.dispute == .permissionAfterDispute)
   }
 
+  @Test(arguments: [("3.5.1", true), ("3.5.37", false)])
+  func anOutdatedLoginDuringAnAlarm(release: String, isApplied: Bool) throws {
+    var applier = try Applier.withUsers()
+    try applier.beside(release)
+    let (root, app) = (applier.caller("root"), applier.caller("app"))
+    try applier.change(.authRoleAdd, Etcdserverpb_AuthRoleAddRequest.with { $0.name = "new" })
+    try applier.apply(.deleteRange, forbiddenDelete, by: root)
+    #expect(applier.failure == .authRevisionOld)
+    try applier.raise(.nospace)
+    try applier.apply(.deleteRange, forbiddenDelete, by: root)
+    #expect((applier.failure == nil) == isApplied && applier.dispute != nil)
+    try applier.apply(.deleteRange, forbiddenDelete, by: app)
+    #expect(applier.failure != nil)
+  }
+
   @Test(arguments: [("3.5.1", true), ("3.6.0", false)])
   func anOlderBackupSkipsPermissionsAsItsWriterDid(release: String, isApplied: Bool) throws {
     var applier = try Applier.withUsers()
