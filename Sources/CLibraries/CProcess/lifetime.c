@@ -1,6 +1,10 @@
 #include "apus_process.h"
 
+#include <errno.h>
+#include <signal.h>
 #include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 int apus_set_parent_death_signal(int number) {
   return prctl(PR_SET_PDEATHSIG, (long)number);
@@ -13,3 +17,25 @@ int apus_parent_death_signal(void) {
 }
 
 int apus_become_subreaper(void) { return prctl(PR_SET_CHILD_SUBREAPER, 1L); }
+
+int apus_spawn_tethered(pid_t *pid, char *const arguments[], pid_t group) {
+  const pid_t parent = getpid();
+  // The child shares this memory until it executes the program (vfork(2)).
+  volatile int failure = 0;
+  sigset_t none;
+  sigemptyset(&none);
+  const pid_t child = vfork();
+  if (child == 0) {
+    // No signal comes if the parent has died already.
+    if (apus_set_parent_death_signal(SIGKILL) == 0 && getppid() == parent &&
+        (group == 0 || setpgid(0, group) == 0) && sigprocmask(SIG_SETMASK, &none, NULL) == 0) {
+      execvp(arguments[0], arguments);
+    }
+    failure = errno;
+    _exit(127);
+  }
+  if (child < 0) return errno;
+  if (failure != 0) waitpid(child, NULL, 0);
+  *pid = child;
+  return failure;
+}

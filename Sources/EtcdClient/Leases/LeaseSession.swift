@@ -1,6 +1,6 @@
 // A lease that is kept alive, and the code that depends on it.
 
-import ApusBase
+package import ApusBase
 import EtcdAPI
 import SwiftProtobuf
 
@@ -41,6 +41,9 @@ package final class LeaseSession: Sendable {
 
   /// How long before its earliest expiry the lease counts as lost.
   package var margin: Duration { validity.term.margin }
+
+  /// When the lease counts as lost unless it is renewed.
+  package var safeUntil: Instant { validity.term.safeUntil }
 
   /// Returns when the lease is lost. Only one task may call this.
   package func waitUntilLost() async throws(EtcdClientError) {

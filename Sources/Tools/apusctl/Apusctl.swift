@@ -7,7 +7,10 @@ struct Apusctl {
   /// The name in texts that scripts match.
   static let contractName = "etcdctl"
 
-  static func main() { Program.main("apusctl", alias: contractName, program) }
+  static func main() {
+    Guardian.runIfRequested()
+    Program.main("apusctl", alias: contractName, program)
+  }
 
   /// - Parameter name: how help calls it.
   static func program(

@@ -69,10 +69,9 @@ struct HeldKey: Sendable {
   func run(
     _ command: [String], variables: [String], lost: String
   ) throws(CommandFailure) -> Subprocess.End {
-    let end = Subprocess.run(
-      command, variables: variables, replacesInherited: false,
-      stop: Subprocess.Stop(isDue: { lease.isLost }, grace: lease.margin / 2))
-    if lease.isLost { throw CommandFailure(CommandFailure.Code.error, lost) }
+    let end = GuardedJob(lease: lease, interruption: interruption)
+      .run(command, variables: variables)
+    guard let end, !lease.isLost else { throw CommandFailure(CommandFailure.Code.error, lost) }
     return end
   }
 

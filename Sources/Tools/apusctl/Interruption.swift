@@ -9,6 +9,7 @@ import Synchronization
 final class Interruption: Sendable {
   private struct State {
     var isRaised = false
+    var signal: Int32?
     var cancel: (@Sendable () -> Void)?
   }
 
@@ -17,7 +18,7 @@ final class Interruption: Sendable {
   /// From here on the signals do not end the process by themselves.
   init() throws(CommandFailure) {
     do {
-      try SignalSource.watchInBackground([SIGINT, SIGTERM]) { _ in self.raise() }
+      try SignalSource.watchInBackground([SIGINT, SIGTERM]) { self.raise($0) }
     } catch {
       throw CommandFailure(CommandFailure.Code.error, "watch for signals: \(error)")
     }
@@ -25,9 +26,12 @@ final class Interruption: Sendable {
 
   var isRaised: Bool { state.withLock(\.isRaised) }
 
-  private func raise() {
+  /// The last signal since the previous call.
+  func takeSignal() -> Int32? { state.withLock { $0.signal.take() } }
+
+  private func raise(_ signal: Int32) {
     let cancel = state.withLock { state in
-      state.isRaised = true
+      (state.isRaised, state.signal) = (true, signal)
       return state.cancel
     }
     cancel?()

@@ -1,6 +1,7 @@
 // Kernel calls about processes that Swift's Glibc module does not offer.
 #pragma once
 #include <stdint.h>
+#include <sys/types.h>
 
 /// `PR_SET_PDEATHSIG`. Returns 0, or -1 and sets errno.
 int apus_set_parent_death_signal(int number);
@@ -10,6 +11,10 @@ int apus_parent_death_signal(void);
 
 /// `PR_SET_CHILD_SUBREAPER`. Returns 0, or -1 and sets errno.
 int apus_become_subreaper(void);
+
+/// Starts a program that the kernel kills when the calling thread ends, with no signal blocked. The caller must have no
+/// signal handlers. `group` is the process group to join; 0 stays in the caller's. Returns 0 or an errno.
+int apus_spawn_tethered(pid_t *pid, char *const arguments[], pid_t group);
 
 /// The inode of the TCP socket with these ends; 0 if no process has it open, or after an error.
 uint32_t apus_socket_inode(

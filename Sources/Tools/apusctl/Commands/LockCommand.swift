@@ -15,8 +15,9 @@ enum LockCommand {
       and ETCD_LOCK_REV in its environment, and lock exits with the command's exit code. Insert '--'
       before a command with flags: lock <lockname> -- <command> -x.
 
-      If the lock's lease is revoked or cannot be renewed, the command and its child processes
-      receive SIGTERM, then SIGKILL before the lease can expire, and lock exits with code 1.
+      SIGINT and SIGTERM are passed on to the command, and the lock is held until it has exited.
+      If the lease is revoked or cannot be renewed, or if this process is killed, the command and
+      its descendants receive SIGTERM, then SIGKILL before the lease can expire.
       """,
     group: .concurrency,
     flags: [

@@ -29,7 +29,7 @@ class Running:
         with open(self.path, "wb") as out:
             self.process = subprocess.Popen(
                 [str(program), "--endpoints", cluster.endpoints[0], *words], stdin=stdin, stdout=out,
-                stderr=subprocess.STDOUT, env={"PATH": "/usr/bin:/bin"})
+                stderr=subprocess.STDOUT, env={"PATH": "/usr/bin:/bin"}, start_new_session=True)
 
     def __enter__(self):
         return self
@@ -99,6 +99,43 @@ def test_a_lost_lock_stops_a_descendant_whose_main_thread_has_ended(cluster, tmp
         cluster.ctl("lease", "revoke", key.removeprefix("Z/"), check=True)
         assert holder.process.wait(15) == 1
         until(lambda: not alive(pid), 10, "end of the descendant")
+
+
+# It prints its parent, and then the processes that must end: itself, a child, and a daemon that ignores SIGTERM.
+JOB = """echo $PPID $$; sleep 60 & echo $!; (setsid sh -c 'trap "" TERM; echo $$ ready; exec sleep 60' &); wait"""
+
+
+@pytest.mark.parametrize("victim, number", [("apusctl", signal.SIGKILL), ("apusctl", signal.SIGHUP), ("apusctl", signal.SIGSTOP),
+                                            ("apusctl", signal.SIGTERM), ("group", signal.SIGKILL), ("parent", signal.SIGKILL)])
+def test_a_command_does_not_run_beside_the_next_holder(cluster, tmp_path, victim, number):
+    with Running(APUSCTL, cluster, "lock", "K", "--ttl=2", "--", "sh", "-c", JOB, folder=tmp_path) as holder:
+        holder.wait_for("ready")
+        parent, *job = re.findall(r"\d+", holder.text)
+        os.kill({"apusctl": holder.process.pid, "group": -holder.process.pid, "parent": int(parent)}[victim], number)
+        cluster.ctl("lock", "K", "true", check=True)
+        assert [pid for pid in job if alive(pid)] == []
+        holder.process.send_signal(signal.SIGCONT)
+        assert holder.process.wait(15) != 0
+
+
+def test_a_command_cleans_up_under_the_lock(cluster, tmp_path):
+    script = f"trap 'echo cleaning; until [ -e {tmp_path}/go ]; do sleep 0.05; done; exit 7' TERM; echo ready; sleep 60 & wait"
+    with Running(APUSCTL, cluster, "lock", "C", "--ttl=2", "--", "sh", "-c", script, folder=tmp_path) as holder:
+        holder.wait_for("ready")
+        holder.process.terminate()
+        holder.wait_for("cleaning")
+        # The first term of the lease passes, so the command needs its renewals.
+        time.sleep(2)
+        assert waiting(cluster, "C") == 1
+        (tmp_path / "go").touch()
+        assert holder.process.wait(15) == 7
+
+
+def test_a_command_that_exits_keeps_its_service(cluster, tmp_path):
+    with Running(APUSCTL, cluster, "lock", "S", "--", "sh", "-c", "sleep 60 & echo $!", folder=tmp_path) as holder:
+        assert holder.process.wait(15) == 0
+        assert alive(holder.text.strip())
+        os.kill(int(holder.text), signal.SIGKILL)
 
 
 @pytest.mark.parametrize("leader, candidate, observer", [(APUSCTL, STOCK, APUSCTL), (STOCK, APUSCTL, APUSCTL),
