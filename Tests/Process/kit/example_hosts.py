@@ -38,6 +38,7 @@ chmod +x /run/bin/systemctl
 for user in apus etcd; do
   getent passwd $user || useradd --system --no-log-init $user
   install -d -m 700 -o $user -g $user /var/lib/$user
+  touch /etc/default/$user
 done
 ip link set lo up
 hostname $NAME

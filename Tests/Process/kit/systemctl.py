@@ -27,7 +27,7 @@ def start(name, waits=True):
     unit = assignments(UNIT.read_text().replace("apus", name))
     settings = dict(unit)
     environment = dict(value.split("=", 1) for key, value in unit if key == "Environment")
-    environment |= assignments(pathlib.Path(settings["EnvironmentFile"].removeprefix("-")).read_text())
+    environment |= assignments(pathlib.Path(settings["EnvironmentFile"]).read_text())
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notifications, open("/run/journal", "ab") as journal:
         path = environment["NOTIFY_SOCKET"] = f"/run/notify-{os.getpid()}"
         notifications.bind(path)

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 
 import pytest
-from kit import BUILD, ROOT, example_hosts
+from kit import BUILD, ROOT, example_hosts, until
 
 from . import manual, systemd_hosts
 from .guides import OPERATOR_PAGES, follow
@@ -55,6 +55,16 @@ def test_the_package_from_installation_to_purge(hosts):
     assert state(host, "MainPID") != process
     host.run("apt purge apus; test -d /var/lib/apus/mine/member; test ! -L /usr/bin/etcdctl")
     assert state(host) == "inactive"
+
+
+def test_the_unit_needs_its_settings_and_survives_stray_signals(hosts):
+    host = hosts["n1"]
+    host.run(f"{INSTALL}; mv /etc/default/apus /root; if systemctl start apus; then false; fi; test ! -e /var/lib/apus/default")
+    host.run("mv /root/apus /etc/default; systemctl restart apus")
+    for name in ("HUP", "TERM"):
+        process = state(host, "MainPID")
+        host.run(f"kill -{name} {process}")
+        until(lambda old=process: state(host, "MainPID") not in ("0", old) and state(host) == "active", 30, f"a restart after SIG{name}")
 
 
 @pytest.mark.parametrize("first, second", [(INSTALL_ETCD, INSTALL), (INSTALL, INSTALL_ETCD)], ids=["second", "first"])
