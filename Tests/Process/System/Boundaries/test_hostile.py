@@ -101,14 +101,13 @@ def test_resets_without_end(member):
 def test_a_large_body_is_refused(member):
     """Neither a JSON value nor a body that nobody reads takes memory without bound."""
     before = resident(member.process)
-    for path in ("/v3/kv/put", "/health", "/v3/nothing"):
+    for path, status in (("/v3/kv/put", 429), ("/health", 405), ("/v3/nothing", 404)):
         with connected(member) as (connection,):
             head = f"POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000000\r\n\r\n".encode()
-            with contextlib.suppress(OSError):
-                connection.sendall(head + b'{"key":"')
-                for _ in range(100):
-                    connection.sendall(b"a" * 1_000_000)
-            assert ends(connection, 5), path
+            connection.sendall(head + b'{"key":"')
+            for _ in range(100):
+                connection.sendall(b"a" * 1_000_000)
+            assert connection.recv(12) == f"HTTP/1.1 {status}".encode(), path
     assert resident(member.process) - before < 64 << 20
 
 

@@ -9,8 +9,6 @@ final class HTTP1Connection: HTTPResponder {
   /// Requests, and bytes of their bodies, that may wait while one is answered.
   private static let aheadMax = 1024
   private static let aheadBytesMax = 64 << 10
-  /// The connection is closed if more than this many body bytes arrive after the response.
-  private static let unwantedBytesMax = 256 << 10
 
   /// A request as far as it has arrived.
   private struct Incoming {
@@ -34,11 +32,10 @@ final class HTTP1Connection: HTTPResponder {
   private var closesAfterAnswer = false
   /// The client sends no more.
   private var hasEnded = false
-  private var unwantedBytes = 0
   private(set) var output = Bytes()
   private var socket: WebSocketConnection?
   private var isOver = false
-  /// When an incomplete request head began to arrive. Nil if there is none.
+  /// When an incomplete request head, or the rest of an answered request, began to arrive.
   private(set) var owingSince: Instant?
 
   init(connection: ClientConnection, stream: StreamConnection) {
@@ -73,7 +70,8 @@ final class HTTP1Connection: HTTPResponder {
       refuse(error)
     }
     let owesHead = codec.isInMessage && requests.allSatisfy(\.isComplete)
-    owingSince = owesHead ? owingSince ?? now : nil
+    let owesRest = isAnswered && requests.first?.isComplete == false
+    owingSince = owesHead || owesRest ? owingSince ?? now : nil
   }
 
   /// Handles a client's half-close, as sent by `nc -N` and simple probes. The client still gets its
@@ -103,9 +101,9 @@ final class HTTP1Connection: HTTPResponder {
 
   private func noteBody(_ bytes: UnsafeRawBufferPointer) {
     if requests.count == 1, exchange != nil || isAnswered {
-      if let exchange { return exchange.received(bytes) }
-      unwantedBytes += bytes.count
-      if unwantedBytes > Self.unwantedBytesMax { finishConnection() }
+      // The rest of an answered request is discarded. Closing instead would reset the connection,
+      // and a client that is still sending would not read the response (RFC 9112, 9.6).
+      exchange?.received(bytes)
       return
     }
     requests[requests.count - 1].body.append(contentsOf: bytes)
@@ -148,7 +146,6 @@ final class HTTP1Connection: HTTPResponder {
   private func start(_ request: Incoming) {
     let head = request.head
     requests[0].body = []
-    unwantedBytes = 0
     omitsBody = head.method == "HEAD"
     if !head.keepAlive { closesAfterAnswer = true }
     if connection.acceptsWebSocket(head), WebSocketUpgrade.isAskedFor(by: head) {
