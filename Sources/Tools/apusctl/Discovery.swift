@@ -11,6 +11,8 @@ struct Discovery {
   let suffix: String
   /// Whether members without TLS count.
   let acceptsInsecure: Bool
+  /// With certificates, a forged record must not lead to plaintext unless the user allows that.
+  private let expectsTLS: Bool
   var services: (String) throws(NameError) -> [ServiceRecord] = BlockingResolver.services
 
   /// Nil if the flags ask for none.
@@ -18,6 +20,8 @@ struct Discovery {
     domain = flags.string("discovery-srv")
     suffix = flags.string("discovery-srv-name")
     acceptsInsecure = flags.bool("insecure-discovery")
+    let hasCertificates = !(flags.string("cacert") + flags.string("cert")).isEmpty
+    expectsTLS = hasCertificates && !flags.isSet("insecure-discovery")
     if domain.isEmpty { return nil }
   }
 
@@ -33,7 +37,7 @@ struct Discovery {
     }
     let secure = found.secure.map { "https://\($0.host):\($0.port)" }
     let plain = found.plain.map { "http://\($0.host):\($0.port)" }
-    guard !acceptsInsecure else { return secure + plain }
+    guard !acceptsInsecure || expectsTLS else { return secure + plain }
     for url in plain {
       console.printError("ignoring discovered insecure endpoint \(GoText.quote(url))")
     }

@@ -53,6 +53,8 @@ private func event(_ revision: Int64) -> Mvccpb_Event {
       ])
     #expect(
       try find(["-d", "x.org", "--insecure-discovery=false"], records) == ["https://a.x.org.:2379"])
+    #expect(try find(["-d", "x.org", "--cacert=ca"], records) == ["https://a.x.org.:2379"])
+    #expect(try find(["-d", "x.org", "--cacert=ca", "--insecure-discovery"], records)?.count == 2)
     #expect(
       try find(["-d", "x.org", "--discovery-srv-name=blue"], records) == ["http://c.x.org.:2381"])
   }
