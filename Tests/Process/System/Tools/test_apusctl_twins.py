@@ -43,6 +43,7 @@ EXPLAINED = [
     ("defrag", "ours", r"\. took [0-9.]+[mµ]?s\.?", "", "3.6 tells how long it took"),
     ("snapshot save", "ours", " <filename>", "", "3.6 names the argument"),
     ("snapshot save", "ours", r"Server version \S+\n", "", "3.6 names the version, if the server does"),
+    ("^version", "ours", r"3\.7\.\d+", "3.5.1", "the forms are those of 3.7"),
     ("^version", "ours", r"3\.7", "3.5", "the forms are those of 3.7"),
     ("^--user u1 get", "stock", "^Password: \n", "", "apusctl asks for a login's password on standard error"),
     ("^--user u1 get", "ours", r"^Password: \n\Z", "", "apusctl asks for a login's password on standard error"),
