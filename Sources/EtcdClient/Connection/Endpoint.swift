@@ -1,6 +1,7 @@
 // Where a client finds a member, and how users write it.
 
 package import ApusActors
+import ApusBase
 import EtcdAPI
 
 /// The client address of one member.
@@ -22,6 +23,9 @@ package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
   ///
   /// - Throws: code `invalidArgument` for text that is no address.
   package init(_ text: String) throws(EtcdClientError) {
+    guard !Secrets.hasLogin(text) else {
+      throw EtcdClientError(.invalidArgument, "invalid endpoint: \(Secrets.loginProblem)")
+    }
     description = text
     if text.hasPrefix("unix:") || text.hasPrefix("unixs:") {
       isSecure = text.hasPrefix("unixs:") ? true : nil

@@ -27,7 +27,7 @@ struct CommandLineScanner {
       }
       let body = word.dropFirst(word.hasPrefix("--") ? 2 : 1)
       if body.hasPrefix("-") || body.hasPrefix("=") {
-        throw Self.malformed("bad flag syntax: \(word)")
+        throw Self.malformed("bad flag syntax: \(Secrets.shown(word: word))")
       }
       let equals = body.firstIndex(of: "=")
       let name = String(equals.map { body[..<$0] } ?? body)
@@ -39,6 +39,12 @@ struct CommandLineScanner {
   private mutating func apply(_ name: String, _ attached: String?, _ rest: inout ArraySlice<String>)
     throws(ConfigurationExit)
   {
+    if name == "config", let attached {
+      assignments.ignore(
+        IgnoredSetting(
+          flag: "config-file", text: attached,
+          problem: "--config has no effect; write --config-file, or remove it"))
+    }
     if FlagTable.leftovers.contains(name) { return }
     guard let kind = FlagTable.kind(named: name) else {
       if name == "help" || name == "h" {
@@ -61,9 +67,10 @@ struct CommandLineScanner {
     do {
       try assignments.set(name, text, as: kind)
     } catch {
+      let shown = Secrets.shown(text, of: name).goQuoted
       throw kind == .bool
-        ? Self.malformed("invalid boolean value \(text.goQuoted) for -\(name): \(error)")
-        : Self.malformed("invalid value \(text.goQuoted) for flag -\(name): \(error)")
+        ? Self.malformed("invalid boolean value \(shown) for -\(name): \(error)")
+        : Self.malformed("invalid value \(shown) for flag -\(name): \(error)")
     }
     given.append(name)
     if case .renamed(let target)? = FlagTable.retired(named: name)?.meaning { given.append(target) }
@@ -110,9 +117,10 @@ extension CommandLineScanner {
         assignments.note(
           LogRecord(
             .info, "recognized and used environment variable", ("variable-name", key),
-            ("variable-value", LoggedSettings.value(text, ofFlag: name))))
+            ("variable-value", Secrets.shown(text, of: name))))
       } catch {
-        failure = ConfigurationError("invalid value \(text.goQuoted) for \(key): \(error)")
+        let shown = Secrets.shown(text, of: name).goQuoted
+        failure = ConfigurationError("invalid value \(shown) for \(key): \(error)")
       }
     }
     try checkLeftOver(environment, used: used, onCommandLine: onCommandLine)
@@ -128,9 +136,10 @@ extension CommandLineScanner {
         assignments.note(LogRecord(.fatal, Self.shadowed, ("environment-variable", key)))
         throw ConfigurationExit(records: records, exitCode: 1)
       }
+      // Its value may be a secret of another program, such as ETCD_ROOT_PASSWORD.
       assignments.note(
-        LogRecord(
-          .warn, "unrecognized environment variable", ("environment-variable", "\(key)=\(value)")))
+        LogRecord(.warn, "unrecognized environment variable", ("environment-variable", key)))
+      if let setting = IgnoredSetting(variable: key, text: value) { assignments.ignore(setting) }
     }
   }
 

@@ -183,6 +183,13 @@ extension ConfigurationDraft {
         }
       }
     }
+    let addresses = [
+      ("discovery-endpoints", values.words("discovery-endpoints")),
+      ("distributed-tracing-address", [values.text("distributed-tracing-address")]),
+    ]
+    for (flag, texts) in addresses where texts.contains(where: Secrets.hasLogin) {
+      throw Self.refused("--\(flag): \(Secrets.loginProblem)")
+    }
     try checkAdvertised("initial-advertise-peer-urls", advertisePeerURLs)
     try checkAdvertised("advertise-client-urls", advertiseClientURLs ?? [])
   }
@@ -299,7 +306,38 @@ extension ConfigurationDraft {
       if values.bool(port == "peer" ? "peer-auto-tls" : "auto-tls"), !security.isAutomatic {
         records.append(LogRecord(.warn, "ignoring \(port) auto TLS since certs given"))
       }
+      try checkCertificatesAreDemanded(port, security)
       warnAboutPlainURLs(port, security)
+    }
+  }
+
+  /// etcd admits everybody to a port without TLS, whatever restrictions it was given.
+  private func checkCertificatesAreDemanded(
+    _ port: String, _ security: TransportSecurity
+  ) throws(Failure) {
+    let isPeer = port == "peer"
+    // A sole member often has the settings of a cluster, but leaves its peer port on localhost.
+    if isPeer, !values.isChanged("listen-peer-urls") { return }
+    let prefix = isPeer ? "peer-" : ""
+    let restrictions = [
+      ("--\(prefix)client-cert-auth", security.clientCertAuth),
+      ("--\(port)-crl-file", !security.revocationFile.isEmpty),
+      (isPeer ? "--peer-cert-allowed-cn" : "allowed-cn", !security.allowedCommonNames.isEmpty),
+      ("--\(port)-cert-allowed-hostname", !security.allowedHostNames.isEmpty),
+    ]
+    guard let (flag, _) = restrictions.first(where: \.1) else { return }
+    let urls =
+      values.urls("listen-\(port)-urls") + (isPeer ? [] : values.urls("listen-client-http-urls"))
+    let advice = "or remove \(flag) to admit everybody"
+    guard urls.contains(where: \.usesTLS) else {
+      throw Self.refused(
+        "\(flag) would be ignored, because --listen-\(port)-urls has no https URL; use https, "
+          + advice)
+    }
+    guard security.verifiesClients else {
+      throw Self.refused(
+        "\(flag) would be ignored, because the port demands no certificates; set "
+          + "--\(prefix)trusted-ca-file, \(advice)")
     }
   }
 
@@ -376,12 +414,20 @@ extension ConfigurationDraft {
 }
 
 extension MemberConfiguration.InitialMember {
+  static let separatorAdvice = #"a member's name cannot contain a comma or "=""#
+
   /// Reads `--initial-cluster`: `name=URL`, separated by commas; a name may come more than once.
   public static func parseList(_ text: String) throws(EtcdURLError) -> [Self] {
     var members: [(name: String, url: EtcdURL)] = []
     for pair in text.split(separator: ",") {
       let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-      members.append((String(parts[0]), try EtcdURL(parts.count > 1 ? String(parts[1]) : "")))
+      let url = parts.count > 1 ? String(parts[1]) : ""
+      guard !Secrets.hasLogin(parts.last ?? "") else { throw EtcdURLError(Secrets.loginProblem) }
+      do { members.append((String(parts[0]), try EtcdURL(url))) } catch {
+        guard parts.count == 1 || url.contains("=") else { throw error }
+        throw EtcdURLError(
+          "\(error) (\(String(pair).goQuoted) is not NAME=URL; \(separatorAdvice))")
+      }
     }
     return grouped(members)
   }

@@ -6,7 +6,7 @@ internal import ApusYAML
 ///
 /// Keys are case-insensitive and equal the flags' names, those of earlier releases included, but for three
 /// groups that are nested. Durations are integers in nanoseconds, or Go's text form. Unknown keys are
-/// ignored, as in etcd, but not without a word.
+/// logged, and each that resembles a flag becomes an ``IgnoredSetting``.
 struct ConfigurationFile {
   /// Keys that were never spelled like their flags.
   private static let aliases = [
@@ -16,6 +16,8 @@ struct ConfigurationFile {
   /// The flag behind each path of keys, under its present name.
   private static let flags: [String: String] = Dictionary(
     uniqueKeysWithValues: FlagTable.all.compactMap { spec in spec.fileKey.map { ($0, spec.name) } })
+
+  private static let clientCommonNames = "client-transport-security.allowed-cn"
 
   /// What holds other keys: `discovery-config`, `discovery-config.client`, ...
   private static let groups: Set<String> = Set(
@@ -62,18 +64,20 @@ struct ConfigurationFile {
       // A group written as one word is none.
       if key.contains(".") {
         warnUnknown(key, in: group, line: keyNode.line)
+        ignore(key, node, in: group, line: keyNode.line)
       } else if Self.groups.contains(path) {
         if node.isNull { continue }
         guard let nested = node.mapping else {
           throw Self.unmarshal(Self.mismatch(node.jsonType, path, "object"))
         }
         try read(nested, group: path)
-      } else if path == "client-transport-security.allowed-cn" {
+      } else if path == Self.clientCommonNames {
         if !node.isNull { assignments.allowClients(commonNames: try Self.words(node, path)) }
       } else if let flag = Self.flag(at: path) {
         if !node.isNull, !isReplaced(flag, in: mapping) { try set(flag, path, node) }
       } else {
         warnUnknown(key, in: group, line: keyNode.line)
+        ignore(key, node, in: group, line: keyNode.line)
       }
     }
   }
@@ -105,6 +109,55 @@ struct ConfigurationFile {
         ("key", group.isEmpty ? key : "\(group).\(key)"), ("line", line), ("advice", advice)))
   }
 
+  /// Records what an unknown key was meant to set. Keys below it count too, because it may be a
+  /// misspelt group or YAML's merge key.
+  private mutating func ignore(_ key: String, _ node: YAMLNode, in group: String, line: Int) {
+    if let nested = node.mapping {
+      let group = IgnoredSetting.intended(by: key, among: Self.groups.sorted()) ?? group
+      for (key, value) in nested { ignore(key.text ?? "", value, in: group, line: key.line) }
+      return
+    }
+    for element in node.sequence ?? [] where element.mapping != nil {
+      ignore(key, element, in: group, line: line)
+    }
+    guard !node.isNull, node.text != "", node.sequence?.isEmpty != true else { return }
+    let start = "line \(line) of the configuration file has the unknown key \(key.goQuoted)"
+    if let path = Self.path(intendedBy: key, in: group),
+      // Only the clients' common names have no flag. They restrict the port as host names do.
+      let spec = FlagTable.spec(named: Self.flags[path] ?? "client-cert-allowed-hostname")
+    {
+      let place = path.split(separator: ".").reversed().joined(separator: " under ")
+      assignments.ignore(
+        IgnoredSetting(
+          flag: spec.name, text: try? Self.flagText(spec.kind, path, node),
+          problem:
+            "\(start); write \(place)\(place == path ? " at the top level" : ""), or remove it"
+        ))
+    } else if let flag = Self.flags["\(group).client-cert-auth"], node.jsonBool != false {
+      // Whatever it means, the port is protected if it demands certificates.
+      let known = Self.keys(in: group).joined(separator: ", ")
+      assignments.ignore(
+        IgnoredSetting(
+          flag: flag, value: nil, problem: "\(start); use one of \(known), or remove it"))
+    }
+  }
+
+  /// A key may be misspelt, written with its group as one word, or named as on the command line.
+  private static func path(intendedBy key: String, in group: String) -> String? {
+    let port = group.prefix { $0 != "-" }
+    let paths = FlagTable.all.compactMap(\.fileKey) + [clientCommonNames]
+    var spellings: [(word: String, path: String)] = []
+    for path in paths where path.hasPrefix(group + ".") {
+      spellings.append((String(path.dropFirst(group.count + 1)), path))
+    }
+    for path in paths { spellings += [(path, path), (flags[path] ?? path, path)] }
+    let words = spellings.map(\.word)
+    let word =
+      [key, "\(port)-\(key)"].first(where: words.contains)
+      ?? IgnoredSetting.intended(by: key, among: words)
+    return spellings.first { $0.word == word }?.path
+  }
+
   /// What may stand in a group, or at the top.
   private static func keys(in group: String) -> [String] {
     let start = group.isEmpty ? "" : group + "."
@@ -131,9 +184,11 @@ struct ConfigurationFile {
       switch kind {
       case .urls: throw .line("unexpected error setting up \(Self.reportedName(flag)): \(error)\n")
       case .gates: throw .logged(.init(error.description))
-      case .duration, .size, .signedSize, .count:
+      case .duration, .size, .signedSize, .count, .text, .path, .words:
         throw .logged(
-          .init("line \(node.line): invalid value \(text.goQuoted) for \(path): \(error)"))
+          .init(
+            "line \(node.line): invalid value \(Secrets.shown(text).goQuoted) for \(path): \(error)"
+          ))
       default:
         throw Self.unmarshal(Self.mismatch("\(node.jsonType) \(text)", path, Self.goType(kind)))
       }

@@ -81,6 +81,8 @@ public struct EtcdURL: Sendable, Hashable, CustomStringConvertible {
 
   /// Parses a comma-separated list. The result is sorted as text and free of duplicates.
   public static func parseList(_ text: String) throws(EtcdURLError) -> [EtcdURL] {
+    // etcd accepts a login here, and shows it to every client in the member list.
+    guard !Secrets.hasLogin(text) else { throw EtcdURLError(Secrets.loginProblem) }
     var urls: [EtcdURL] = []
     for part in text.split(separator: ",", omittingEmptySubsequences: false) {
       urls.append(try EtcdURL(String(part)))

@@ -8,6 +8,9 @@ struct FlagAssignments {
   private(set) var records: [LogRecord] = []
   /// Refusals of retired flags; they are told after everything has been read.
   private(set) var refusals: [ConfigurationError] = []
+  private(set) var ignored: [IgnoredSetting] = []
+
+  mutating func ignore(_ setting: IgnoredSetting) { ignored.append(setting) }
 
   mutating func note(_ record: LogRecord) { records.append(record) }
 
@@ -34,7 +37,8 @@ struct FlagAssignments {
       if harmless.contains(where: { (try? FlagValue($0, kind: kind)) == value }) {
         return warnRetired(name, RetiredFlag.noEffect)
       }
-      let refusal = ConfigurationError("--\(name) is set to \(text.goQuoted), but \(reason)")
+      let refusal = ConfigurationError(
+        "--\(name) is set to \(Secrets.shown(text).goQuoted), but \(reason)")
       if onlyWithoutData {
         values.bootstrapObstacle = refusal
       } else {

@@ -24,13 +24,16 @@ public enum FlagReference {
       with `_` for `-`: `--data-dir` is `ETCD_DATA_DIR`. Setting both a flag and its variable is
       an error.
     - By a key of the same name in the `--config-file`. Socket and TLS settings are nested in
-      groups there, as in etcd. With a configuration file, all other flags and their environment
-      variables are ignored.
+      groups there, as in etcd. The file replaces all other flags and their variables.
 
     The configuration file can be UTF-8, or UTF-16 or UTF-32 with a byte-order mark, and can be
-    read from a pipe. [Durations and sizes](units.md) can have units, such as `30d` and `8GiB`. Unknown
-    keys are ignored, as in etcd. The server log names each unknown key, its line and the closest
-    known key.
+    read from a pipe. [Durations and sizes](units.md) can have units, such as `30d` and `8GiB`.
+
+    Unknown keys and variables, and settings beside a configuration file, are logged and ignored.
+    The member refuses to start instead if that would change its
+    [protection or the place of its data](security.md#settings-that-would-be-ignored).
+    `apus check` takes the same settings as a member, and checks them and the certificates, keys
+    and auth file that they name. It changes nothing, and does not look at ports or data.
 
     To enable shell completion of flags and their values, run `source <(apus completion bash)`
     (or `zsh`).

@@ -118,7 +118,7 @@ extension FlagTable {
       support: .accepted, key: .missing),
     FlagSpec(
       "config-file", .path,
-      "Path to a configuration file. If set, other flags and environment variables are ignored.",
+      "Path to a configuration file, which replaces all other flags and their variables.",
       key: .missing),
     FlagSpec("version", .bool, "Show which release this is, without starting.", key: .missing),
   ]
@@ -240,8 +240,7 @@ extension FlagTable {
       "Name in a client certificate that is its user: 'cn' (the common name), 'uri' (its only "
         + "URI, such as a SPIFFE ID) or 'dns' (its first DNS name)."),
     FlagSpec(
-      "client-crl-file", .path, "Certificate revocation list (CRL) for client certificates.",
-      key: .missing),
+      "client-crl-file", .path, "Certificate revocation list (CRL) for client certificates."),
     FlagSpec(
       "client-cert-allowed-hostname", .words,
       "Host names, one of which a client certificate must match.",
@@ -273,8 +272,7 @@ extension FlagTable {
       "peer-auto-tls", .bool, "Serve peers with a self-signed certificate.",
       key: .at("peer-transport-security.auto-tls")),
     FlagSpec(
-      "peer-crl-file", .path, "Certificate revocation list (CRL) for peer certificates.",
-      key: .missing),
+      "peer-crl-file", .path, "Certificate revocation list (CRL) for peer certificates."),
     FlagSpec(
       "peer-cert-allowed-cn", .words, "Common names (CN) allowed in peer certificates.",
       key: .at("peer-transport-security.allowed-cn")),

@@ -25,6 +25,7 @@ public struct FlagValueError: Error, Equatable, CustomStringConvertible {
 extension FlagValue {
   /// Reads `text` by the rules Go applies to this kind of flag.
   public init(_ text: String, kind: FlagSpec.Kind) throws(FlagValueError) {
+    guard !Secrets.hasPrivateKey(text) else { throw FlagValueError(Secrets.privateKeyProblem) }
     switch kind {
     case .text, .path: self = .text(text)
     case .bool:

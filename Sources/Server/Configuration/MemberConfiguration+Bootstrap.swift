@@ -23,8 +23,9 @@ extension MemberConfiguration {
       throw ConfigurationError("initial cluster unset and no discovery endpoints found")
     }
     guard let local = initialCluster.first(where: { $0.name == name }) else {
+      let advice = name.contains(where: ",=".contains) ? "; \(InitialMember.separatorAdvice)" : ""
       throw ConfigurationError(
-        "couldn't find local name \(name.goQuoted) in the initial cluster configuration")
+        "couldn't find local name \(name.goQuoted) in the initial cluster configuration\(advice)")
     }
     var seen: Set<EtcdURL> = []
     for url in initialCluster.flatMap(\.peerURLs) where !seen.insert(url).inserted {

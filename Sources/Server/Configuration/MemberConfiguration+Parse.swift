@@ -31,7 +31,8 @@ extension MemberConfiguration {
     try scanner.scan(arguments)
     if let word = scanner.extraWord {
       throw refusal(
-        ConfigurationError("\(word.goQuoted) is not a valid flag"), arguments, scanner.records)
+        ConfigurationError("\(Secrets.shown(word: word).goQuoted) is not a valid flag"), arguments,
+        scanner.records)
     }
     if scanner.values.bool("version") {
       throw ConfigurationExit(
@@ -41,15 +42,20 @@ extension MemberConfiguration {
     if path.isEmpty { path = environment["ETCD_CONFIG_FILE"] ?? "" }
 
     let failure: ConfigurationError?
-    let assignments: FlagAssignments
+    var assignments: FlagAssignments
     if path.isEmpty {
       failure = try scanner.applyEnvironment(environment)
       assignments = scanner.assignments
     } else {
       failure = nil
       assignments = try readConfigurationFile(path, readFile, arguments)
+      let replaced = ReplacedSettings(commandLine: scanner, environment, path: path)
+      for setting in replaced.settings { assignments.ignore(setting) }
+      if let record = replaced.warning(effective: assignments.values) { assignments.note(record) }
     }
-    if let failure = failure ?? assignments.refusals.first {
+    if let failure = failure ?? assignments.refusals.first
+      ?? IgnoredSetting.refusal(of: assignments.ignored, effective: assignments.values)
+    {
       throw refusal(failure, arguments, assignments.records)
     }
     return try check(
@@ -108,7 +114,7 @@ extension MemberConfiguration {
   }
 
   private static func running(_ arguments: [String]) -> LogRecord {
-    LogRecord(.info, "Running: ", ("args", ["apus"] + LoggedSettings.arguments(arguments)))
+    LogRecord(.info, "Running: ", ("args", ["apus"] + Secrets.shown(arguments: arguments)))
   }
 
   /// etcd's two or three lines about a configuration it refuses.

@@ -13,8 +13,11 @@ enum UsageText {
         Show the help for all flags.
 
       apus --config-file <path>
-        Start a member from a configuration file. All other flags and all ETCD_ variables are
-        then ignored.
+        Start a member from a configuration file, which replaces all other flags and all ETCD_
+        variables.
+
+      apus check [flags]
+        Check a member's settings and the files that they name, without changing anything.
 
       apus gateway start [flags]
         Forward client connections to the members of a cluster.

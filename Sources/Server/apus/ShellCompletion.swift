@@ -26,6 +26,7 @@ enum ShellCompletion {
       CommandSpec(
         "completion", "", "Print a completion script",
         subcommands: shells.map { CommandSpec($0, "", "") }),
+      CommandSpec("check", "", "Check the settings without starting a member"),
       GatewayProgram.command, GRPCProxyProgram.command,
     ])
 

@@ -23,15 +23,18 @@ if let answer = ShellCompletion.answer(arguments) {
 }
 if arguments.first == "gateway" { exit(GatewayProgram.run(arguments)) }
 if arguments.first == "grpc-proxy" { exit(GRPCProxyProgram.run(arguments)) }
+let isCheck = arguments.first == "check"
+let flags = isCheck ? Array(arguments.dropFirst()) : arguments
 let environment = ProcessEnvironment.variables
 let outcome =
-  ContainerStart(arguments: arguments, environment: environment)?
+  ContainerStart(arguments: flags, environment: environment)?
   .parse(readFile: ProcessEnvironment.readFile, defaultHost: ProcessEnvironment.defaultHost)
   ?? MemberConfiguration.parse(
-    arguments: arguments, environment: environment, readFile: ProcessEnvironment.readFile,
+    arguments: flags, environment: environment, readFile: ProcessEnvironment.readFile,
     defaultHost: ProcessEnvironment.defaultHost)
 
 switch outcome {
 case .exit(let message): exit(message.report())
-case .start(let configuration, let records): exit(MemberProgram.run(configuration, records))
+case .start(let configuration, let records):
+  exit((isCheck ? SettingsCheck.run : MemberProgram.run)(configuration, records))
 }

@@ -121,7 +121,7 @@ extension JSONValue {
     switch escapes {
     case .fewest: return false
     case .html: return ["<", ">", "&", "\u{2028}", "\u{2029}"].contains(scalar)
-    case .terminal: return (0x7f...0x9f).contains(scalar.value)
+    case .terminal: return TerminalSafety.isControl(scalar)
     }
   }
 }

@@ -89,11 +89,16 @@ extension YAMLError {
       context: nil)
   }
 
-  /// Text from web pages has spaces that look like others and are none for YAML.
-  private static func hint(in bytes: [UInt8]) -> String? {
+  /// Names characters that look like spaces, but are none for YAML. Text from web pages has no-break
+  /// spaces. A tab is allowed in some places, so only the problem's line is searched for one.
+  private static func hint(in bytes: [UInt8], line: Int) -> String? {
     let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-    let line = lines.firstIndex { $0.firstRange(of: Array("\u{A0}".utf8)) != nil }
-    return line.map { "line \($0 + 1) has a no-break space, which YAML does not treat as a space" }
+    let indentation = lines.dropFirst(line - 1).first?.prefix { " \t-".utf8.contains($0) }
+    if indentation?.contains(UInt8(ascii: "\t")) == true {
+      return "the line is indented with a tab, which YAML does not allow; use spaces"
+    }
+    let index = lines.firstIndex { $0.firstRange(of: Array("\u{A0}".utf8)) != nil }
+    return index.map { "line \($0 + 1) has a no-break space, which YAML does not treat as a space" }
   }
 
   /// What a parser stopped at.
@@ -101,13 +106,14 @@ extension YAMLError {
     let isReader = parser.error == YAML_READER_ERROR
     // The reader knows the byte alone.
     let before = isReader ? bytes.prefix(parser.problem_offset) : []
+    let line =
+      isReader ? before.count { $0 == UInt8(ascii: "\n") } + 1 : Int(parser.problem_mark.line) + 1
     self.init(
       kind: isReader ? .characters : .form,
       problem: parser.problem.map { String(cString: $0) } ?? "not enough memory",
-      line: isReader
-        ? before.count { $0 == UInt8(ascii: "\n") } + 1 : Int(parser.problem_mark.line) + 1,
+      line: line,
       context: parser.context.map {
         Context(text: String(cString: $0), line: Int(parser.context_mark.line) + 1)
-      }, hint: Self.hint(in: bytes))
+      }, hint: Self.hint(in: bytes, line: line))
   }
 }

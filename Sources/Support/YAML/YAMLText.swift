@@ -15,7 +15,8 @@ public enum YAMLText {
     if let text = String(validating: bytes, as: UTF8.self) { return text }
     let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
     let bad = lines.firstIndex { String(validating: $0, as: UTF8.self) == nil } ?? 0
-    throw characters("\"\(shown(lines[bad]))\" is not UTF-8; save the file as UTF-8", bad + 1)
+    // The line is not quoted, because it may hold a password.
+    throw characters("the line is not UTF-8; save the file as UTF-8", bad + 1)
   }
 
   private enum Encoding { case utf8, utf16(isBig: Bool), utf32(isBig: Bool) }
@@ -57,14 +58,6 @@ public enum YAMLText {
       let unit = bytes[start..<start + width].reduce(Unit(0)) { $0 << 8 | Unit($1) }
       return isBig ? unit : unit.byteSwapped
     }
-  }
-
-  /// A line for people: bytes that are no ASCII as `\xFC`.
-  private static func shown(_ line: ArraySlice<UInt8>) -> String {
-    line.filter { $0 != UInt8(ascii: "\r") }.map { byte in
-      byte < 0x80 && byte >= 0x20
-        ? String(UnicodeScalar(byte)) : "\\x" + String(byte, radix: 16, uppercase: true)
-    }.joined()
   }
 
   private static func characters(_ problem: String, _ line: Int) -> YAMLError {

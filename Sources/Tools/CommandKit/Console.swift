@@ -16,9 +16,15 @@ public struct InputLine: Sendable {
 }
 
 /// Where a command reads and writes. Bytes are written at once and in order.
+///
+/// Output often has other users' text, so control characters are escaped on a terminal. Pipes and
+/// files get every byte, because scripts expect those of etcdctl.
 public struct Console: Sendable {
-  public var write: @Sendable ([UInt8]) -> Void
-  public var writeError: @Sendable ([UInt8]) -> Void
+  /// These two escape nothing. They are for the program's own terminal commands.
+  public let writeVerbatim: @Sendable ([UInt8]) -> Void
+  public let writeErrorVerbatim: @Sendable ([UInt8]) -> Void
+  public var isOutputTerminal = false
+  public var isErrorTerminal = false
   public var readLine: @Sendable () -> InputLine
   /// All that is left of the input.
   public var readAll: @Sendable () -> [UInt8]
@@ -35,29 +41,45 @@ public struct Console: Sendable {
     readLine: @escaping @Sendable () -> InputLine, readAll: @escaping @Sendable () -> [UInt8],
     hidesInput: @escaping @Sendable (Bool) -> Void = { _ in }
   ) {
-    self.write = write
-    self.writeError = writeError
+    writeVerbatim = write
+    writeErrorVerbatim = writeError
     self.readLine = readLine
     self.readAll = readAll
     self.hidesInput = hidesInput
   }
 
+  public func write(_ bytes: [UInt8]) {
+    writeVerbatim(isOutputTerminal ? TerminalSafety.escaped(bytes) : bytes)
+  }
+
+  public func writeError(_ bytes: [UInt8]) {
+    writeErrorVerbatim(isErrorTerminal ? TerminalSafety.escaped(bytes) : bytes)
+  }
+
   public func print(_ text: String, _ style: Palette.Style? = nil) {
-    write([UInt8](line: style.map { outputPalette.paint(text, $0) } ?? text))
+    writeVerbatim(Self.line(text, style, outputPalette, isTerminal: isOutputTerminal))
   }
 
   public func printError(_ text: String, _ style: Palette.Style? = nil) {
-    writeError([UInt8](line: style.map { errorPalette.paint(text, $0) } ?? text))
+    writeErrorVerbatim(Self.line(text, style, errorPalette, isTerminal: isErrorTerminal))
   }
 
   /// `Error: REASON`
   public func printFailure(_ reason: String) {
-    printError(errorPalette.paint("Error:", .boldRed) + " " + reason)
+    writeErrorVerbatim(
+      errorPalette.paint("Error:", .boldRed).utf8
+        + Self.line(" " + reason, nil, errorPalette, isTerminal: isErrorTerminal))
   }
 
-  /// Escapes control characters only on a terminal, because scripts expect the bytes of etcdctl.
   public func print(_ table: Table) {
-    write((terminalWidth() == nil ? table : table.printable).drawn(with: outputPalette))
+    writeVerbatim((isOutputTerminal ? table.printable : table).drawn(with: outputPalette))
+  }
+
+  private static func line(
+    _ text: String, _ style: Palette.Style?, _ palette: Palette, isTerminal: Bool
+  ) -> [UInt8] {
+    let text = isTerminal ? TerminalSafety.escaped(text) : text
+    return [UInt8](line: style.map { palette.paint(text, $0) } ?? text)
   }
 
   public static let standard = {
@@ -66,6 +88,8 @@ public struct Console: Sendable {
       writeError: { writeAll($0, to: STDERR_FILENO) },
       readLine: { readStandardLine() },
       readAll: { readStandardInput() }, hidesInput: { hideStandardInput($0) })
+    console.isOutputTerminal = isatty(STDOUT_FILENO) == 1
+    console.isErrorTerminal = isatty(STDERR_FILENO) == 1
     console.outputPalette = Palette(descriptor: STDOUT_FILENO)
     console.errorPalette = Palette(descriptor: STDERR_FILENO)
     console.terminalWidth = { standardWidth }

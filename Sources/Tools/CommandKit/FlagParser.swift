@@ -194,7 +194,7 @@ public enum FlagParser {
     let name = String(body.prefix { $0 != "=" })
     let value = body.count > name.count ? String(body.dropFirst(name.count + 1)) : nil
     guard !name.isEmpty, !name.hasPrefix("-") else {
-      throw FlagError(description: "bad flag syntax: \(word)")
+      throw FlagError(description: "bad flag syntax: \(Secrets.shown(word: word))")
     }
     guard let flag = flags.first(where: { $0.name == name }) else {
       if name == "help" { return parsed.asksForHelp = true }
@@ -211,6 +211,14 @@ public enum FlagParser {
     }
   }
 
+  /// Other tools take a login as `-pPASSWORD` or `-uNAME:PASSWORD`.
+  private static func shown(unknown word: String, _ flags: [FlagSpec]) -> String {
+    let name = word.dropFirst().prefix { $0 != "=" }
+    let mayBeLogin =
+      word.count > 2 && ["p", "u"].contains(name.first) && !flags.contains { $0.name == name }
+    return mayBeLogin ? word.prefix(2) + Secrets.placeholder : Secrets.shown(word: word)
+  }
+
   private static func parseShort(
     _ word: String, _ rest: inout ArraySlice<String>, _ flags: [FlagSpec],
     _ parsed: inout ParsedWords
@@ -222,7 +230,8 @@ public enum FlagParser {
           parsed.asksForHelp = true
           continue
         }
-        throw FlagError(description: "unknown shorthand flag: '\(letter)' in \(word)")
+        throw FlagError(
+          description: "unknown shorthand flag: '\(letter)' in \(shown(unknown: word, flags))")
       }
       if letters.first == "=" {
         return try parsed.flags.set(flag.name, String(letters.dropFirst()))

@@ -24,7 +24,7 @@ public final class ProgressBar {
   ///   - total: how much there is to do, in any unit; at most so much is shown as done.
   ///   - write: where the line goes; nil if nobody looks.
   public init(_ title: String, total: Int, write: ((String) -> Void)? = ProgressBar.terminal) {
-    self.title = title
+    self.title = Shown.printable(title)
     self.total = max(total, 1)
     self.write = write
     due = start + Self.patience
@@ -37,7 +37,7 @@ public final class ProgressBar {
 
   /// Standard error, if it is a terminal.
   public static var terminal: ((String) -> Void)? {
-    isatty(STDERR_FILENO) == 1 ? { Console.standard.writeError(Array($0.utf8)) } : nil
+    isatty(STDERR_FILENO) == 1 ? { Console.standard.writeErrorVerbatim(Array($0.utf8)) } : nil
   }
 
   /// Counts work that was done.

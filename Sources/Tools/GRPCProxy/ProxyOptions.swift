@@ -73,6 +73,11 @@ struct ProxyOptions {
     where flag.kind == .bool ? flags.bool(flag.name) : !flags.string(flag.name).isEmpty {
       log.warn("flag has no effect", ("flag", flag.name), ("reason", flag.why))
     }
+    let given =
+      flags.list("endpoints") + ["metrics-addr", "advertise-client-url"].map(flags.string)
+    guard !given.contains(where: Secrets.hasLogin) else {
+      throw ConfigurationError(Secrets.loginProblem)
+    }
     let addresses = try ProxyAddresses(flags, log: log)
     listenAddress = addresses.listenAddress
     endpoints = try Self.endpoints(flags, addresses)

@@ -64,8 +64,8 @@ struct ProxySecurity {
     settings.trustedCAFile = flags.string("trusted-ca-file")
     settings.verifiesPeer = !settings.trustedCAFile.isEmpty
     settings.revocationFile = flags.string("client-crl-file")
-    if !settings.verifiesPeer {
-      ignore(["client-crl-file"], flags, "set --trusted-ca-file to demand certificates", log)
+    guard settings.verifiesPeer || settings.revocationFile.isEmpty else {
+      throw ConfigurationError("--client-crl-file needs --trusted-ca-file to demand certificates")
     }
     if !settings.certificateFile.isEmpty || !settings.keyFile.isEmpty {
       if flags.bool("auto-tls") { ignore(["auto-tls"], flags, "--cert-file is used instead", log) }

@@ -46,6 +46,7 @@ struct GatewayOptions {
 
   /// Parses `HOST`, `HOST:PORT`, or either behind `http://` or `https://`.
   private static func endpoint(_ text: String) throws -> ServiceRecord {
+    guard !Secrets.hasLogin(text) else { throw ConfigurationError(Secrets.loginProblem) }
     var written = text.filter { !$0.isWhitespace }
     if written.hasSuffix("/") { written.removeLast() }
     if !written.contains("://") { written = "http://" + written }

@@ -1,4 +1,5 @@
 package import ApusActors
+import ApusBase
 package import ApusCommandKit
 package import ApusObservability
 
@@ -39,7 +40,7 @@ package struct ProxyCommand: Sendable {
     }
     let log = EtcdLogger(sink: sink(parsed.flags))
     defer { log.sink.flush() }
-    log.info("Running: ", ("args", ["apus"] + arguments))
+    log.info("Running: ", ("args", ["apus"] + Secrets.shown(arguments: arguments)))
     DescriptorLimit.raise()
     do {
       let loop = try EventLoop()

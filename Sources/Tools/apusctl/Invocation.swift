@@ -85,7 +85,8 @@ extension Invocation {
 
   private func printSettings(_ flags: FlagValues) {
     for flag in GlobalFlags.all.sorted(by: { $0.name < $1.name }) {
-      console.printError("\(GlobalFlags.variable(flag.name))=\(flags.shown(flag.name))")
+      let value = Secrets.shown(flags.shown(flag.name), of: flag.name)
+      console.printError("\(GlobalFlags.variable(flag.name))=\(value)")
     }
   }
 

@@ -133,6 +133,7 @@ struct Session: Sendable {
     switch format {
     case .simple:
       var printer = SimplePrinter(isHex: isHex)
+      printer.isTerminal = console.isOutputTerminal
       simple(&printer)
       console.write(printer.bytes)
     case .json: console.print(json().goText)

@@ -70,7 +70,7 @@ enum ClusterFileLoader {
     }
     let outcome = ClusterFileParser.parse(text, path: path)
     for problem in outcome.problems where showsWarnings || problem.severity == .mistake {
-      printError(colored(problem, path))
+      printError(problem.description(path: path), problem.severity == .mistake ? .red : .yellow)
     }
     guard let file = outcome.file else { throw ExitCode(1) }
     return file
@@ -79,17 +79,11 @@ enum ClusterFileLoader {
   static func loadIfValid(_ path: String) -> ClusterFile? {
     (try? ClusterFileText.read(path)).flatMap { ClusterFileParser.parse($0, path: path).file }
   }
-
-  private static func colored(_ problem: ClusterFileProblem, _ path: String) -> String {
-    let palette = Palette(descriptor: STDERR_FILENO)
-    let text = problem.description(path: path)
-    return palette.paint(text, problem.severity == .mistake ? .red : .yellow)
-  }
 }
 
 /// Prints an error in one line and gives the exit code to throw.
 func failure(_ text: String) -> ExitCode {
-  printError("launcher: " + Palette(descriptor: STDERR_FILENO).paint(text, .red))
+  printError(text, .red, prefix: "launcher: ")
   return ExitCode(1)
 }
 
@@ -179,7 +173,9 @@ struct MemberSelection: ParsableArguments {
 }
 
 /// Notes are not buffered, so that they show progress in a pipe too, and precede an error.
-func printNote(_ text: String) { Files.writeAll(STDOUT_FILENO, text + "\n") }
+func printNote(_ text: String) {
+  Files.writeAll(STDOUT_FILENO, TerminalSafety.escaped(text) + "\n")
+}
 
 /// Sends a request and prints what has been done.
 func perform(_ request: ControlRequest, _ cluster: any ClusterLocation) throws {

@@ -89,8 +89,7 @@ struct StartCommand: ParsableCommand {
   }
 
   private func report(_ problems: [String]) -> ExitCode {
-    let palette = Palette(descriptor: STDERR_FILENO)
-    for problem in problems { printError(palette.paint(problem, .red)) }
+    for problem in problems { printError(problem, .red) }
     return ExitCode(1)
   }
 

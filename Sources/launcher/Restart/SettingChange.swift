@@ -44,9 +44,7 @@ struct SettingChange: Equatable, CustomStringConvertible {
 
   private func shown(_ value: String?) -> String {
     guard let value else { return "the default" }
-    let mayHoldSecret =
-      ["discovery-user", "discovery-password"].contains(name)
-      || value.contains("://") && value.contains { $0 == "@" || $0 == "?" }
-    return mayHoldSecret ? "(hidden)" : JSONValue.quoted(value, .terminal)
+    let isShown = Secrets.shown(value, of: name) == value
+    return isShown ? JSONValue.quoted(value, .terminal) : Secrets.placeholder
   }
 }

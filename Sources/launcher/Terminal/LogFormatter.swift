@@ -50,7 +50,7 @@ struct LogFormatter: Sendable {
 
   /// Something that happened to a member.
   func event(_ text: String, of member: Int, at time: String, isBad: Bool) -> String {
-    let painted = palette.paint(text, isBad ? .boldRed : .bold)
+    let painted = palette.paint(LogRecord.printable(text), isBad ? .boldRed : .bold)
     return "\(palette.paint(time, .dim)) \(palette.paint("STATE", isBad ? .boldRed : .bold)) "
       + prefix(member) + painted
   }
@@ -59,7 +59,7 @@ struct LogFormatter: Sendable {
   func clusterEvent(_ text: String, at time: String) -> String {
     let name = String(repeating: " ", count: width) + palette.paint(" | ", .dim)
     return "\(palette.paint(time, .dim)) \(palette.paint("STATE", .boldRed)) \(name)"
-      + palette.paint(text, .boldRed)
+      + palette.paint(LogRecord.printable(text), .boldRed)
   }
 
   /// A line that belongs to the event above it.

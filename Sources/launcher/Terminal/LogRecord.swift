@@ -69,7 +69,8 @@ struct LogRecord: Equatable, Sendable {
   private static func shown(_ value: JSONValue) -> String {
     let text = value.text ?? value.compactText
     let isPlain =
-      !text.isEmpty && text.unicodeScalars.allSatisfy { $0 != " " && $0 != "\"" && !isControl($0) }
+      !text.isEmpty
+      && text.unicodeScalars.allSatisfy { $0 != " " && $0 != "\"" && !TerminalSafety.isControl($0) }
     let isStructure = value.text == nil
     let whole = isPlain || isStructure ? text : JSONValue.quoted(text, .terminal)
     return whole.count > valueCharactersMax ? whole.prefix(valueCharactersMax - 1) + "…" : whole
@@ -77,12 +78,12 @@ struct LogRecord: Equatable, Sendable {
 
   /// The text without characters that would act on a terminal.
   static func printable(_ text: String) -> String {
-    guard text.unicodeScalars.contains(where: isControl) else { return text }
+    guard text.unicodeScalars.contains(where: TerminalSafety.isControl) else { return text }
     var result = ""
     for scalar in text.unicodeScalars {
       switch scalar {
       case "\t": result += "  "
-      case _ where isControl(scalar): result += "\u{fffd}"
+      case _ where TerminalSafety.isControl(scalar): result += "\u{fffd}"
       default: result.unicodeScalars.append(scalar)
       }
     }
@@ -94,9 +95,4 @@ extension String {
   fileprivate func padding(_ character: Character, to width: Int) -> String {
     self + String(repeating: character, count: Swift.max(0, width - count))
   }
-}
-
-/// A character that a terminal would act on instead of showing it.
-func isControl(_ scalar: Unicode.Scalar) -> Bool {
-  scalar.value < 0x20 || (0x7f...0x9f).contains(scalar.value)
 }

@@ -156,7 +156,9 @@ final class SupervisorOutput: Sendable {
   }
 }
 
-/// Prints to standard error at once.
-func printError(_ line: String) {
-  Files.writeAll(STDERR_FILENO, line + "\n")
+/// Prints to standard error at once. The text may quote a file or a member.
+func printError(_ text: String, _ style: Palette.Style? = nil, prefix: String = "") {
+  let text = TerminalSafety.escaped(text)
+  let painted = style.map { Palette(descriptor: STDERR_FILENO).paint(text, $0) } ?? text
+  Files.writeAll(STDERR_FILENO, prefix + painted + "\n")
 }

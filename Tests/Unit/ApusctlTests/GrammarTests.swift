@@ -95,10 +95,10 @@ private func flagFault(_ words: String...) -> String? {
     #expect(values.duration("command-timeout") == .seconds(7))
     #expect(values.duration("dial-timeout") == .milliseconds(300))
     #expect(
-      remarks.map(\.variable) == ["ETCDCTL_INSECURE_TRANSPORT=notbool", "ETCDCTL_NO=1"])
+      remarks.map(\.variable) == ["ETCDCTL_INSECURE_TRANSPORT=notbool", "ETCDCTL_NO"])
     #expect(
       try GlobalFlags.apply(["ETCDCTL_API": "2"], to: &values, known: []).map(\.variable)
-        == ["ETCDCTL_API=2"])
+        == ["ETCDCTL_API"])
     var conflicting = FlagValues(GlobalFlags.all)
     try conflicting.set("hex", "true")
     #expect(throws: EnvironmentConflict(variable: "ETCDCTL_HEX")) {

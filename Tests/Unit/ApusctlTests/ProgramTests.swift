@@ -179,6 +179,6 @@ private func run(
     #expect(unknown.code == 4)
     #expect(
       unknown.error.contains(
-        "\"msg\":\"unrecognized environment variable\",\"environment-variable\":\"ETCDCTL_NO=3\""))
+        "\"msg\":\"unrecognized environment variable\",\"environment-variable\":\"ETCDCTL_NO\""))
   }
 }

@@ -206,7 +206,7 @@ import Testing
     let used = records.filter { $0.message == "recognized and used environment variable" }
     #expect(used.map { $0.text("variable-name") } == ["ETCD_DATA_DIR", "ETCD_PRE_VOTE"])
     let unknown = records.filter { $0.message == "unrecognized environment variable" }
-    #expect(unknown.map { $0.text("environment-variable") } == ["ETCD_PORT=tcp://10.0.0.1:1"])
+    #expect(unknown.map { $0.text("environment-variable") } == ["ETCD_PORT"])
     #expect(records.first?.message == "cannot set special environment variable")
   }
 

@@ -95,13 +95,13 @@ import Testing
 
   @Test(arguments: [
     ("quota_backend_bytes: 1", "quota_backend_bytes", "did you mean quota-backend-bytes?"),
-    ("dataDir: /x", "datadir", "did you mean data-dir?"),
+    ("dataDir:", "datadir", "did you mean data-dir?"),
     (
-      "cert-file: /x", "cert-file",
+      "cert-file:", "cert-file",
       "this key must be nested: client-transport-security.cert-file"
     ),
     (
-      "peer-transport-security: {trusted_cafile: /x}", "peer-transport-security.trusted_cafile",
+      "peer-transport-security: {trusted_cafile: ''}", "peer-transport-security.trusted_cafile",
       "did you mean trusted-ca-file?"
     ),
     ("raft-read-timeout: 5s", "raft-read-timeout", "this flag cannot be set in a file"),
@@ -144,6 +144,6 @@ import Testing
       _ = try read(Array("a: 1\nb: ".utf8) + [0xFC])
     }
     #expect(
-      error?.description == "\(path): line 2: \"b: \\xFC\" is not UTF-8; save the file as UTF-8")
+      error?.description == "\(path): line 2: the line is not UTF-8; save the file as UTF-8")
   }
 }

@@ -39,7 +39,8 @@ import Testing
   }
 
   private func refusal(_ body: () throws -> MemberConfiguration) -> String {
-    #expect(throws: ConfigurationExit.self) { try body() }?.standardError ?? ""
+    let exit = #expect(throws: ConfigurationExit.self) { try body() }
+    return exit?.reason ?? exit?.standardError ?? ""
   }
 
   @Test func onlyAContainerWithoutACommandListensOnAllAddresses() throws {
@@ -57,14 +58,10 @@ import Testing
     #expect(try start(["--config-file", misnamed], paths: [misnamed], file: "name: a").name == "a")
   }
 
-  @Test(arguments: [
-    ("ETCD_CLIENT_CERT_AUTH", "true"), ("ETCD_PEER_TRUSTED_CA_FILE", "ca"),
-    ("ETCD_DATA_DIR", "/d"), ("ETCD_WAL_DIR", "/w"), ("ETCD_CORS", "http://a:1"),
-    ("ETCD_LISTEN_CLIENT_URLS", "https://0.0.0.0:1"), ("ETCD_INITIAL_CLUSTER", "a=http://a:1"),
-  ])
-  func aFileDoesNotSilentlyOverride(variable: String, value: String) {
-    let text = refusal { try start([], [variable: value], paths: [Self.mounted], file: "name: a") }
-    #expect(text.contains(variable))
+  @Test func aMountedFileDoesNotSilentlyOverride() {
+    let variables = ["ETCD_DATA_DIR": "/var/lib/etcd"]
+    let text = refusal { try start([], variables, paths: [Self.mounted], file: "data-dir: /d") }
+    #expect(text.contains("ETCD_DATA_DIR"))
   }
 
   @Test func variablesMayRepeatTheFile() throws {

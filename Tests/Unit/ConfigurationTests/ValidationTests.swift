@@ -1,3 +1,4 @@
+import ApusBase
 import Testing
 
 @testable import ApusConfiguration
@@ -97,6 +98,7 @@ import Testing
     (
       ["--initial-cluster=default"],
       "error setting up initial cluster: URL scheme must be http, https, unix, or unixs: "
+        + #" ("default" is not NAME=URL; a member's name cannot contain a comma or "=")"#
     ),
   ])
   func refusals(arguments: [String], reason: String) throws {
@@ -124,7 +126,7 @@ import Testing
   }
 
   @Test func theDiscoveryPasswordIsNotShown() {
-    let shown = LoggedSettings.arguments(["--discovery-password", "pw", "--discovery-user=ann:pw"])
+    let shown = Secrets.shown(arguments: ["--discovery-password", "pw", "--discovery-user=ann:pw"])
     #expect(shown == ["--discovery-password", "(hidden)", "--discovery-user=(hidden)"])
   }
 
@@ -263,7 +265,7 @@ import Testing
 
   @Test func replacesLineAndEnvironment() throws {
     let (configuration, records) = try configuration(
-      arguments + ["--name=fromLine"], ["ETCD_DATA_DIR": "/env", "ETCD_NAME": "fromEnv"],
+      arguments + ["--name=fromLine"], ["ETCD_PRE_VOTE": "true", "ETCD_NAME": "fromEnv"],
       file: """
         Name: n1
         data-dir: /file
@@ -279,7 +281,6 @@ import Testing
         client-transport-security: {client-cert-auth: false, cert-file: ""}
         feature-gates: PriorityRequest=true
         stale-key: 7
-        cert-file: /ignored/at/top/level
         """)
     #expect(configuration.name == "n1" && configuration.dataDirectory == "/file")
     #expect(configuration.snapshotCount == 500)

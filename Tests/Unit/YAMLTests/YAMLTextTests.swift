@@ -29,7 +29,7 @@ struct YAMLTextTests {
   @Test(arguments: [
     (
       Array("a: 1\r\nb: z".utf8) + [0xFC] + Array("rich\r\n".utf8), 2,
-      #""b: z\xFCrich" is not UTF-8"#
+      "the line is not UTF-8"
     ),
     ([0xFF, 0xFE, 0x61, 0, 0x00, 0xD8], 1, "does not match the encoding of its byte-order mark"),
     ([0xFF, 0xFE, 0x61], 1, "does not match the encoding of its byte-order mark"),

@@ -40,6 +40,14 @@ struct AuditedRequest {
 
   var firstKey: Bytes? { keys.first?.key }
 
+  /// Clients send `NAME:PASSWORD` as the name of a login if they are also given a separate password.
+  mutating func hidePassword(users: AuthState) {
+    guard let name = fields.first?.value, let colon = name.firstIndex(of: ":"),
+      users.user(AuthName(name)) == nil
+    else { return }
+    fields[0].value = name[...colon] + Secrets.placeholder
+  }
+
   /// - Parameter succeeded: which branch of a transaction has run, if that is known.
   func describe(in line: inout AuditLine, succeeded: Bool?) {
     for field in fields { line.add(field.name, field.value) }

@@ -11,7 +11,7 @@ final class CallAudit {
   /// A client needs no login to choose a name, so the server log takes only this much of it.
   private static let loggedNameBytesMax = 256
 
-  private let request: AuditedRequest
+  private var request: AuditedRequest
   private var outcome = AuditedOutcome()
   private var caller: AuthCaller?
   /// The watchers that the store has yet to create or refuse, which it does in order.
@@ -38,6 +38,9 @@ final class CallAudit {
       outcome.error = cause ?? EtcdError(StatusCode(rawValue: code) ?? .unknown, failure ?? "")
     }
     if caller == nil { identifyCaller(of: call) }
+    if call.method == .authenticate, code != 0 {
+      request.hidePassword(users: call.pipeline.member.storeStatus.auth)
+    }
     guard call.method == .watch else { return log(call, request, outcome) }
     while let watcher = watchers.popFirst() { log(call, watcher, outcome) }
   }

@@ -180,7 +180,9 @@ public struct ClusterFileParser {
     let line = key.line
     if !FlagAdvice.contains(name) {
       if let near = Spelling.nearest(to: name, among: FlagAdvice.names) {
-        report(key, "unknown flag `\(name)`, did you mean `\(near)`?", instead: "\(near): \(text)")
+        report(
+          key, "unknown flag `\(name)`, did you mean `\(near)`?",
+          instead: "\(near): \(Secrets.shown(text, of: near))")
         return nil
       }
       warn(line, "`\(name)` is not a known flag; the member may reject it")

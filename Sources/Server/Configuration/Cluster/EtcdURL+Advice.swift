@@ -14,6 +14,13 @@ extension EtcdURL {
   ///
   /// - Parameter defaultPort: used in the advice if the port is missing.
   public init(listening text: String, defaultPort: UInt16) throws(URLAdvice) {
+    // This comes first, because the other problems quote the text.
+    if let at = text.lastIndex(of: "@") {
+      let scheme = text.hasPrefix("https:") ? "https" : "http"
+      throw URLAdvice(
+        text: "the URL must not contain a user name",
+        instead: "\(scheme)://\(text[text.index(after: at)...])")
+    }
     guard let separator = text.firstRange(of: "://") else {
       let advice = text.contains(",") ? "one URL" : "http://\(text)"
       throw URLAdvice(text: "\"\(text)\" is not a URL", instead: advice)
@@ -31,11 +38,6 @@ extension EtcdURL {
     if let slash = rest.firstIndex(where: { $0 == "/" || $0 == "?" || $0 == "#" }) {
       throw URLAdvice(
         text: "the URL must end after the port", instead: "\(name)://\(rest[..<slash])")
-    }
-    if let at = rest.lastIndex(of: "@") {
-      throw URLAdvice(
-        text: "the URL must not contain a user name",
-        instead: "\(name)://\(rest[rest.index(after: at)...])")
     }
     let (host, port) = try Self.address(rest, name, defaultPort)
     guard host == "localhost" || IPLiteral.isValid(host) else {

@@ -14,6 +14,7 @@ enum FlagAdvice {
       _ = try FlagValue(value, kind: kind)
       return nil
     } catch {
+      let value = Secrets.shown(value, of: flag)
       switch kind {
       case .bool: return ("\(flag) must be true or false, not \"\(value)\"", "\(flag): true")
       case .unsigned, .unsigned32, .signed:

@@ -11,10 +11,6 @@ public struct ContainerStart {
     "listen-client-urls": "http://0.0.0.0:2379", "advertise-client-urls": "http://127.0.0.1:2379",
   ]
 
-  /// The flags that a configuration file may not silently override.
-  private static let guardedFlags =
-    (FlagTable.security + FlagTable.auth).map(\.name) + ["data-dir", "wal-dir", "initial-cluster"]
-
   private let arguments: [String]
   private let environment: [String: String]
   var volumes = ContainerVolumes(files: SystemContainerFiles())
@@ -45,7 +41,7 @@ public struct ContainerStart {
     var environment = environment
     let path = try volumes.configurationFile(given: given.text("config-file"))
     if !given.isGiven("config-file") { environment["ETCD_CONFIG_FILE"] = path }
-    if environment["APUS_CONTAINER"] == "default" {
+    if environment["APUS_CONTAINER"] == "default", path.isEmpty {
       for (flag, value) in Self.defaults where !given.isGiven(flag) {
         environment[FlagTable.environmentName(of: flag)] = value
       }
@@ -62,7 +58,6 @@ public struct ContainerStart {
     guard case .start(var configuration, var records) = outcome else { return outcome }
 
     let effective = text.flatMap { try? ConfigurationFile.read($0).values } ?? given
-    try Self.checkNotOverridden(given, by: effective, path: path)
     try Self.checkTLSIsUsed(configuration, listensForPeers: effective.isGiven("listen-peer-urls"))
     let parsed = configuration.dataDirectory
     configuration.dataDirectory =
@@ -85,25 +80,6 @@ public struct ContainerStart {
     return scanner.values
   }
 
-  /// etcd ignores all flags and variables when it reads a configuration file.
-  private static func checkNotOverridden(
-    _ given: FlagValues, by effective: FlagValues, path: String
-  ) throws(ConfigurationError) {
-    func isOnlyTLS(_ values: FlagValues, _ flag: String) -> Bool {
-      values.urls(flag).allSatisfy(\.usesTLS)
-    }
-    let overridden =
-      guardedFlags.filter { given.isChanged($0) && given[$0] != effective[$0] }
-      + ["listen-client-urls", "listen-peer-urls"].filter {
-        isOnlyTLS(given, $0) && !isOnlyTLS(effective, $0)
-      }
-    guard !overridden.isEmpty else { return }
-    let names = overridden.map { "--\($0) (\(FlagTable.environmentName(of: $0)))" }
-    throw ConfigurationError(
-      "\(names.joined(separator: ", ")) would be ignored, because \(path) replaces all flags and "
-        + "variables; move the settings into that file, or run without it")
-  }
-
   /// etcd serves an `http` URL without TLS, whatever certificates it was given.
   ///
   /// - Parameter listensForPeers: false if the peer port has its default, which is on localhost.
@@ -123,7 +99,7 @@ public struct ContainerStart {
     let securesMetrics = configuration.listenMetricsURLs.contains(where: \.usesTLS)
     try check(
       "client",
-      clients.clientCertAuth || (!clients.isEmpty || clients.verifiesClients) && !securesMetrics,
+      (!clients.isEmpty || clients.verifiesClients) && !securesMetrics,
       configuration.listenClientURLs + configuration.listenClientHTTPURLs)
     try check(
       "peer", listensForPeers && (!peers.isEmpty || peers.verifiesClients),

@@ -91,7 +91,7 @@ extension MemberWiring {
       servesGateway: configuration.enableGRPCGateway,
       servesProfiles: configuration.enableProfiles || configuration.logging.level <= .debug,
       servesUI: configuration.enableUI,
-      commandLine: LoggedSettings.arguments(ProcessArguments.all))
+      commandLine: Secrets.shown(arguments: ProcessArguments.all))
   }
 }
 

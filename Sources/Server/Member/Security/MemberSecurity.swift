@@ -67,6 +67,21 @@ struct MemberSecurity: Sendable {
     }
   }
 
+  /// Reads the files that a start would read, but makes no self-signed certificates.
+  static func readFiles(of configuration: MemberConfiguration) throws {
+    let (clients, peers) = (configuration.clientSecurity, configuration.peerSecurity)
+    let clientURLs =
+      configuration.listenClientURLs + configuration.listenClientHTTPURLs
+      + configuration.listenMetricsURLs
+    for (security, urls) in [(clients, clientURLs), (peers, configuration.listenPeerURLs)]
+    where !security.isAutomatic && urls.contains(where: \.usesTLS) {
+      _ = try TLSContextSource(.server, serving(security, nil)).current()
+    }
+    if !peers.isEmpty, !peers.isAutomatic {
+      _ = try TLSContextSource(.client, dialing(peers, nil)).current()
+    }
+  }
+
   /// The source address of peer connections under the feature gate SetMemberLocalAddr.
   private static func localAddress(
     _ configuration: MemberConfiguration, _ log: EtcdLogger

@@ -69,7 +69,7 @@ public struct LogLineEncoder: Sendable {
 
   /// A JSON string: only quotes, backslashes and control characters are escaped.
   public mutating func string(_ text: some StringProtocol) {
-    JSONValue.append(quoting: text, to: &bytes)
+    JSONValue.append(quoting: text, to: &bytes, .terminal)
     needsComma = true
   }
 

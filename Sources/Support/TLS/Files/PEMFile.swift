@@ -9,6 +9,7 @@ public enum PEMFile {
   private static let pipes = Mutex<[String: Bytes]>([:])
 
   public static func read(_ path: String) throws(TLSError) -> Bytes {
+    guard !Secrets.hasPrivateKey(path) else { throw TLSError(Secrets.privateKeyProblem) }
     if let bytes = pipes.withLock({ $0[path] }) { return bytes }
     let isPipe = (try? FileStatus(path))?.kind == .pipe
     let bytes: Bytes

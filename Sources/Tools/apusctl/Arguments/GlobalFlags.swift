@@ -20,7 +20,9 @@ enum GlobalFlags {
       "discovery-srv-name", .string, "", "suffix of the SRV service name for DNS discovery"),
     FlagSpec("endpoints", .list, "127.0.0.1:2379", "addresses of the members, host:port or URL"),
     FlagSpec("hex", .bool, "false", "print keys and values in hexadecimal"),
-    FlagSpec("insecure-discovery", .bool, "true", "also use discovered members that have no TLS"),
+    FlagSpec(
+      "insecure-discovery", .bool, "true",
+      "also use discovered members without TLS; with --cacert or --cert, only if given"),
     FlagSpec(
       "insecure-skip-tls-verify", .bool, "false",
       "skip verification of server certificates (insecure)"),
@@ -82,9 +84,8 @@ enum GlobalFlags {
     }
     return remarks
       + environment.keys.filter { $0.hasPrefix("ETCDCTL_") && !used.contains($0) }.sorted().map {
-        .init(
-          message: "unrecognized environment variable",
-          variable: "\($0)=\(environment[$0] ?? "")")
+        // An unknown variable may hold a secret.
+        .init(message: "unrecognized environment variable", variable: $0)
       }
   }
 
@@ -98,7 +99,7 @@ enum GlobalFlags {
 /// A warning about one variable.
 struct EnvironmentRemark: Equatable {
   let message: String
-  /// `NAME=value`
+  /// `NAME`, or `NAME=value`
   let variable: String
 }
 

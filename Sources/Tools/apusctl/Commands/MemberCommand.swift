@@ -78,6 +78,7 @@ enum MemberCommand {
   private static func checkedPeerURLs(_ call: Invocation) throws(CommandFailure) -> [String] {
     let urls = call.flags.list("peer-urls")
     guard !urls.isEmpty else { throw .badArguments("member peer urls not provided") }
+    guard !urls.contains(where: Secrets.hasLogin) else { throw .badArguments(Secrets.loginProblem) }
     return urls
   }
 
@@ -98,6 +99,11 @@ enum MemberCommand {
       let second = call.positionals[1]
       let hint = second.contains("://") ? ", did you mean --peer-urls=\(second)" : ""
       throw .badArguments("too many arguments\(hint)")
+    }
+    guard !name.contains(where: ",=".contains) else {
+      throw .badArguments(
+        "a member's name cannot contain a comma or \"=\", because ETCD_INITIAL_CLUSTER uses them "
+          + "as separators")
     }
     var request = Etcdserverpb_MemberAddRequest()
     request.peerUrls = try checkedPeerURLs(call)

@@ -166,7 +166,7 @@ enum UserCommand {
         protobuf: response)
     }
     // In every form the first lines are plain.
-    call.console.print("User: \(name)")
+    call.console.print("User: \(call.console.isOutputTerminal ? Shown.printable(name) : name)")
     for role in response.roles {
       call.console.print("")
       let details = try await reporting { () async throws(EtcdClientError) in

@@ -192,7 +192,7 @@ extension EtcdClientError {
 }
 
 extension Etcdserverpb_Member {
-  var label: String { name.isEmpty ? id.hex : name }
+  var label: String { name.isEmpty ? id.hex : Shown.printable(name) }
 }
 
 extension [Etcdserverpb_Member] {
@@ -200,7 +200,7 @@ extension [Etcdserverpb_Member] {
 
   /// - Parameter name: a member's name, or its ID in hex.
   func find(_ name: String) throws(CommandFailure) -> Etcdserverpb_Member? {
-    let found = filter { $0.label == name || $0.id.hex == name }
+    let found = filter { !name.isEmpty && $0.name == name || $0.label == name || $0.id.hex == name }
     guard found.count < 2 else {
       throw .badArguments(
         "several members are named \(name); give one of their IDs: "

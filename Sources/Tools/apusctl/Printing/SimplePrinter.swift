@@ -10,7 +10,8 @@ struct SimplePrinter: OperationPrinter {
   var isHex = false
   /// No key lines.
   var valuesOnly = false
-  private(set) var text = TextBuffer()
+  var isTerminal = false
+  private var text = TextBuffer()
 
   init(isHex: Bool, valuesOnly: Bool = false) {
     self.isHex = isHex
@@ -19,15 +20,16 @@ struct SimplePrinter: OperationPrinter {
 
   var bytes: [UInt8] { text.bytes }
 
-  mutating func line(_ bytes: [UInt8]) { text.line(bytes) }
-
-  private mutating func data(_ data: Data) {
-    if isHex { text.line(Shown.escaped(data)) } else { text.line(data) }
+  /// On a terminal, a line end in a name or key is escaped, so that it cannot pass for two entries.
+  mutating func line(_ bytes: [UInt8]) {
+    text.line(isTerminal ? bytes.replacing([10], with: #"\n"#.utf8) : bytes)
   }
 
+  private mutating func line(_ line: String) { self.line(Array(line.utf8)) }
+
   private mutating func keyValue(_ keyValue: Mvccpb_KeyValue) {
-    if !valuesOnly { data(keyValue.key) }
-    data(keyValue.value)
+    if !valuesOnly { line(isHex ? Shown.escaped(keyValue.key) : Array(keyValue.key)) }
+    if isHex { line(Shown.escaped(keyValue.value)) } else { text.line(keyValue.value) }
   }
 
   static func eventName(_ type: Mvccpb_Event.EventType) -> String {
@@ -54,26 +56,26 @@ struct SimplePrinter: OperationPrinter {
   }
 
   mutating func put(_ response: Etcdserverpb_PutResponse) {
-    text.line("OK")
+    line("OK")
     if response.hasPrevKv { keyValue(response.prevKv) }
   }
 
   mutating func deleteRange(_ response: Etcdserverpb_DeleteRangeResponse) {
-    text.line("\(response.deleted)")
+    line("\(response.deleted)")
     for entry in response.prevKvs { keyValue(entry) }
   }
 
   mutating func txn(_ response: Etcdserverpb_TxnResponse) {
-    text.line(response.succeeded ? "SUCCESS" : "FAILURE")
+    line(response.succeeded ? "SUCCESS" : "FAILURE")
     for operation in response.responses {
-      text.line("")
+      line("")
       self.operation(operation)
     }
   }
 
   mutating func watch(_ response: Etcdserverpb_WatchResponse) {
     for event in response.events {
-      text.line(Self.eventName(event.type))
+      line(Self.eventName(event.type))
       if event.hasPrevKv { keyValue(event.prevKv) }
       keyValue(event.kv)
     }
@@ -82,29 +84,29 @@ struct SimplePrinter: OperationPrinter {
   // MARK: Leases
 
   mutating func leaseGrant(_ response: Etcdserverpb_LeaseGrantResponse) {
-    text.line("lease \(Shown.lease(response.id)) granted with TTL(\(response.ttl)s)")
+    line("lease \(Shown.lease(response.id)) granted with TTL(\(response.ttl)s)")
   }
 
-  mutating func leaseRevoke(id: Int64) { text.line("lease \(Shown.lease(id)) revoked") }
+  mutating func leaseRevoke(id: Int64) { line("lease \(Shown.lease(id)) revoked") }
 
   mutating func keepAlive(_ response: Etcdserverpb_LeaseKeepAliveResponse) {
-    text.line("lease \(Shown.lease(response.id)) keepalived with TTL(\(response.ttl))")
+    line("lease \(Shown.lease(response.id)) keepalived with TTL(\(response.ttl))")
   }
 
   mutating func timeToLive(_ response: Etcdserverpb_LeaseTimeToLiveResponse, showsKeys: Bool) {
     let lease = "lease \(Shown.lease(response.id))"
     if response.grantedTtl == 0, response.ttl == -1 {
-      return text.line(lease + " already expired")
+      return line(lease + " already expired")
     }
     let shown = "\(lease) granted with TTL(\(response.grantedTtl)s), remaining(\(response.ttl)s)"
-    guard showsKeys else { return text.line(shown) }
+    guard showsKeys else { return line(shown) }
     let keys = Array(response.keys.map { Array($0) }.joined(separator: [32]))
-    text.line(Array("\(shown), attached keys([".utf8) + keys + Array("])".utf8))
+    line(Array("\(shown), attached keys([".utf8) + keys + Array("])".utf8))
   }
 
   mutating func leases(_ response: Etcdserverpb_LeaseLeasesResponse) {
-    text.line("found \(response.leases.count) leases")
-    for entry in response.leases { text.line(Shown.lease(entry.id)) }
+    line("found \(response.leases.count) leases")
+    for entry in response.leases { line(Shown.lease(entry.id)) }
   }
 
   // MARK: Cluster
@@ -115,13 +117,13 @@ struct SimplePrinter: OperationPrinter {
       var line = ""
       if alarm.memberID != 0 { line += "memberID:\(alarm.memberID) " }
       if alarm.alarm != .none { line += "alarm:\(Self.alarmName(alarm.alarm)) " }
-      text.line(line)
+      self.line(line)
     }
   }
 
   /// Rows of cells, one row a line.
   mutating func rows(_ table: Table) {
-    for row in table.rows { text.line(row.joined(separator: ", ")) }
+    for row in table.rows { line(row.joined(separator: ", ")) }
   }
 
   static func health(_ row: EndpointHealth) -> String {
@@ -134,23 +136,23 @@ struct SimplePrinter: OperationPrinter {
     _ response: Etcdserverpb_MemberAddResponse, name: String, isLearner: Bool
   ) {
     let added = response.member.id
-    text.line(
+    line(
       "Member \(Shown.paddedMember(added)) added \(isLearner ? "as learner " : "")to cluster "
         + Shown.paddedMember(response.header.clusterID))
-    text.line("")
+    line("")
     let cluster = response.members.flatMap { member in
       member.peerUrls.map { "\(member.id == added ? name : member.name)=\($0)" }
     }
-    text.line("ETCD_NAME=\(GoText.quote(name))")
-    text.line("ETCD_INITIAL_CLUSTER=\(GoText.quote(cluster.joined(separator: ",")))")
+    line("ETCD_NAME=\(GoText.quote(name))")
+    line("ETCD_INITIAL_CLUSTER=\(GoText.quote(cluster.joined(separator: ",")))")
     let urls = response.member.peerUrls.joined(separator: ",")
-    text.line("ETCD_INITIAL_ADVERTISE_PEER_URLS=\(GoText.quote(urls))")
-    text.line("ETCD_INITIAL_CLUSTER_STATE=\"existing\"")
+    line("ETCD_INITIAL_ADVERTISE_PEER_URLS=\(GoText.quote(urls))")
+    line("ETCD_INITIAL_CLUSTER_STATE=\"existing\"")
   }
 
   /// - Parameter change: `removed from`, `updated in`, `promoted in`.
   mutating func memberChanged(_ id: UInt64, _ change: String, cluster: UInt64) {
-    text.line(
+    line(
       "Member \(Shown.paddedMember(id)) \(change) cluster \(Shown.paddedMember(cluster))")
   }
 }

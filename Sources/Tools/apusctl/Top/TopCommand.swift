@@ -4,7 +4,6 @@ import ApusBase
 import ApusCommandKit
 import ApusDiagnosis
 import EtcdAPI
-import Glibc
 
 enum TopCommand {
   static let spec = CommandSpec(
@@ -29,7 +28,7 @@ enum TopCommand {
   private static func run(_ call: Invocation) async throws(CommandFailure) {
     let interval = max(call.flags.duration("interval"), .milliseconds(100))
     let session = try await call.connect()
-    let isLive = isatty(STDOUT_FILENO) == 1
+    let isLive = session.console.isOutputTerminal
     let given = call.flags.int64("count")
     let count = given > 0 || isLive ? given : 1
     let interruption = try Interruption()
@@ -64,8 +63,8 @@ enum TopCommand {
         let busiest = await UsageQuery(session: session, timeout: .seconds(1))
           .busiest(of: survey.members)
         // Moves the cursor home and clears the screen.
-        let home = isLive ? Array("\u{1b}[H\u{1b}[J".utf8) : []
-        session.console.write(home + table.drawn(with: session.console.outputPalette))
+        if isLive { session.console.writeVerbatim(Array("\u{1b}[H\u{1b}[J".utf8)) }
+        session.console.print(table)
         for line in busiest { session.console.print(line) }
         shown += 1
       }

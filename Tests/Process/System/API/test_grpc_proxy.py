@@ -382,7 +382,7 @@ def test_flags_that_cannot_work_are_refused():
 
 def test_it_starts_without_a_member_and_names_the_flags_that_it_ignores(api):
     ignored = ["enable-pprof", "permit-without-stream", "experimental-serializable-ordering", "experimental-enable-grpc-logging",
-               "experimental-leasing-prefix=p", "client-crl-file=list", "tls-min-version=TLS1.3"]
+               "experimental-leasing-prefix=p", "tls-min-version=TLS1.3"]
     cluster = Cluster(("apus",))
     with (contextlib.ExitStack() as stack, GRPCProxy(cluster.endpoints, *(f"--{flag}" for flag in ignored)) as proxy,
           connected(api, proxy) as client):

@@ -95,6 +95,10 @@ def story(page, *sections):
         elif key == "membership#replace-a-failed-member":
             stop, _, _, move_aside, *_ = own
             own[:0] = [*misplaced(stop, "n1"), *misplaced(move_aside, "n3")]
+        elif key == "migration#replace-a-member-in-place":
+            # etcd ignores this setting on a port without TLS. Apus refuses it, which must show while etcd still runs.
+            own[:0] = [on("n2", f"echo ETCD_CLIENT_CERT_AUTH=true >> /etc/default/etcd\n{own[0].text}", "no https URL"),
+                       on("n2", "sed -i '$d' /etc/default/etcd; apusctl endpoint health --cluster")]
         elif key == "backup-restore#take-a-backup":
             own += misplaced(own[0], "n1")
         elif key == "undo#undo-from-the-clusters-history":
