@@ -22,6 +22,17 @@ enum ExportCommand {
 
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {
+    var output = KeyFileWriter(call.console)
+    do { try await export(call, to: &output) } catch {
+      // Even before the first key, because an empty file stands for an empty prefix.
+      if call.console.terminalWidth() == nil { output.fail() } else { output.finish() }
+      throw error
+    }
+  }
+
+  private static func export(_ call: Invocation, to output: inout KeyFileWriter)
+    async throws(CommandFailure)
+  {
     guard call.positionals.count == 1 else {
       throw .badArguments("export needs one prefix. Give '' for all keys")
     }
@@ -40,15 +51,14 @@ enum ExportCommand {
       let progress = ProgressBar("exporting", total: Int(all.count), besideOutputOf: call.console)
       defer { progress.clear() }
       while let page = try await keys.nextPage() {
-        var text = TextBuffer()
-        for pair in page { text.line(KeyLine.encode(pair)) }
-        call.console.write(text.bytes)
+        output.write(page)
         leased += page.count { $0.lease != 0 }
         progress.advance(page.count)
       }
     } catch {
       throw error.adding("The output is incomplete")
     }
+    output.finish()
     call.console.printError(
       "Exported \(Shown.keys(Int(all.count))) at revision \(revision)"
         + (leased == 0 ? "." : ", \(NumberText.grouped(leased)) with a lease."))

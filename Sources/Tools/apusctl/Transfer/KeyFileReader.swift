@@ -22,7 +22,11 @@ final class KeyFileReader {
 
   init(_ input: TextInput) {
     scanner = JSONReader(nextPiece: input.nextPiece) { problem, line in
-      CommandFailure(CommandFailure.Code.invalidInput, "\(input.name), line \(line): \(problem)")
+      let failure = CommandFailure(
+        CommandFailure.Code.invalidInput, "\(input.name), line \(line): \(problem)")
+      return input.hasEnded
+        ? failure.adding("If an export was interrupted, keys are missing, so export again")
+        : failure
     }
   }
 
@@ -53,6 +57,10 @@ final class KeyFileReader {
           throw scanner.failure("the lease is not a hexadecimal ID")
         }
         try set(&fields.lease, name, to: Int64(bitPattern: id))
+      case KeyLine.failureField:
+        throw scanner.failure(
+          "the export that wrote this file has failed, so keys are missing. Export again, or delete "
+            + "this line to import the others")
       default:
         try readResponseField(name, consume)
         isResponse = true

@@ -8,6 +8,9 @@ enum KeyLine {
   /// Ends the name of a field that holds binary data.
   static let base64Suffix = "_base64"
 
+  /// The only field of the line with which a failed `export` ends.
+  static let failureField = "incomplete"
+
   static func encode(_ pair: Mvccpb_KeyValue) -> Bytes {
     var members = [member("key", pair.key), member("value", pair.value)]
     // A string, because JavaScript and older releases of jq round numbers above 2^53.

@@ -11,6 +11,8 @@ final class TextInput {
   /// For messages.
   let name: String
   let progress: ProgressBar
+  /// Whether the caller has asked for more than there is.
+  private(set) var hasEnded = false
   private let file: UnsafeMutablePointer<FILE>
   private var encoding: Encoding?
   /// The first half of a surrogate pair that ended the previous piece.
@@ -38,6 +40,7 @@ final class TextInput {
     }
     bytes.removeLast(Self.pieceBytes - count)
     progress.advance(count)
+    hasEnded = count == 0
     if encoding == nil { encoding = try encoding(of: bytes) }
     guard case .utf16(let isBigEndian) = encoding else { return bytes }
 

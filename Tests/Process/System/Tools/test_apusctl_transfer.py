@@ -5,6 +5,8 @@ import collections
 import json
 import random
 import re
+import select
+import signal
 import subprocess
 
 import pytest
@@ -122,9 +124,34 @@ def test_an_export_has_one_revision_or_fails(store, is_compacted):
         rest, errors = process.communicate(timeout=120)
     if is_compacted:
         assert process.returncode == 1 and re.search(b"has been compacted.*incomplete", errors)
+        assert "export that wrote this file has failed" in store.load(first + rest, code=3) and store.contents() == {}
+        # The message advises this.
+        store.load(b"".join((first + rest).splitlines(keepends=True)[:-1]))
+        assert 0 < len(store.contents()) < 20
     else:
         assert first + rest == whole == store.ctl("export", "", "--rev", revision)
         assert len(listed(store, "--rev", revision)) == 20
+
+
+def test_an_export_that_never_began_is_not_imported(store):
+    done = subprocess.run(store.command("export", "", "--rev=1000000000"), capture_output=True, timeout=120, check=False)
+    assert done.returncode == 1 and "has failed" in store.load(done.stdout, code=3)
+
+
+def test_a_killed_export_is_not_imported(api, tmp_path):
+    with Cluster(("apus",)) as cluster, open(tmp_path / "keys", "wb") as file:
+        store = Store(api, cluster)
+        store.put({b"%02d" % number: b"x" * 100_000 for number in range(40)}, batch=1)
+        with subprocess.Popen(store.command("export", ""), stdout=subprocess.PIPE, bufsize=0) as process:
+            file.write(process.stdout.read(1))  # The first page does not fit into the pipe.
+            cluster.members[0].signal(signal.SIGSTOP)
+            # The command is killed while it waits for the next page.
+            while select.select([process.stdout], [], [], 0.5)[0]:
+                file.write(process.stdout.read(1 << 20))
+            process.kill()
+        file.flush()
+        cluster.members[0].signal(signal.SIGCONT)
+        assert b"export was interrupted" in store.ctl("import", file.name, code=3)
 
 
 def test_responses_shrink_when_large_values_follow_small_ones(store):
