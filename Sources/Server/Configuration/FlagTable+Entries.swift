@@ -404,10 +404,9 @@ extension FlagTable {
         + "stays set, later starts ignore it while a peer responds or is in --initial-cluster."),
     FlagSpec(
       "force-new-cluster-bump-amount", .unsigned, default: "0",
-      "In OpenShift's etcd, the number by which --force-new-cluster raises the revision.",
-      support: .missing(
-        "revisions can repeat after a forced start, so restart all clients that watch, or restore "
-          + "with apusutl snapshot restore --bump-revision")),
+      "With --force-new-cluster, raise the revision by this number and compact the history, so "
+        + "that the revisions of lost writes are not used again. A mere restart does not repeat it."
+    ),
     FlagSpec(
       "unsafe-no-fsync", .bool,
       "Disable fsync. Unsafe: a crash of the machine loses acknowledged writes."),

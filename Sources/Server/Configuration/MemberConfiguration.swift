@@ -60,6 +60,8 @@ public struct MemberConfiguration: Sendable {
   public var servesAsLearner: Bool
   /// Makes a cluster of this member alone of what is in its log.
   public var forceNewCluster: Bool
+  /// By how much a forced start raises the revision.
+  public var forcedRevisionBump: Int64
   public var membership: MembershipMode
   /// Names. Empty unless ``membership`` is `auto`.
   public var leavingMembers: [String]
@@ -211,6 +213,7 @@ extension MemberConfiguration {
     servesAsLearner = values.bool("serving-learner")
     isPermanentLearner = values.bool("permanent-learner") || servesAsLearner
     forceNewCluster = values.bool("force-new-cluster")
+    forcedRevisionBump = Int64(values.amount("force-new-cluster-bump-amount"))
     membership = MembershipMode(rawValue: values.text("membership")) ?? .manual
     leavingMembers = values.words("leaving-members")
     leaderPriority = Int(clamping: values.unsigned("leader-priority"))

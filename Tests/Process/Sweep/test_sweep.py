@@ -21,3 +21,10 @@ def test_a_failed_look_at_the_store_loses_nothing(story):
 def test_a_file_system_without_hard_links_or_exclusive_renames(story):
     with Runs(story, is_limited=True) as runs:
         assert runs.find_places()
+
+
+def test_a_forced_start_can_be_repeated_if_only_its_store_was_written():
+    with Runs("forced-start") as runs:
+        writes = [place for place in runs.find_places() if "write" in place.call and place.path.endswith(".wal")]
+        counts = tally(lambda place: runs.judge("lasting", place), writes, jobs=2)
+    assert counts[RIGHT] and not counts[WRONG]

@@ -153,7 +153,6 @@ import Testing
   @Test(arguments: [
     ("--feature-gates=AllAlpha=true", "gate", "StopGRPCServiceOnDefrag"),
     ("--experimental-stop-grpc-service-on-defrag", "gate", "StopGRPCServiceOnDefrag"),
-    ("--force-new-cluster-bump-amount=1000", "flag", "force-new-cluster-bump-amount"),
   ])
   func missingFeaturesOnlyWarn(argument: String, field: String, name: String) throws {
     let (_, records) = try configuration([argument])

@@ -16,12 +16,20 @@ package enum ForceFlag {
     fileprivate var peerURLs: [String] = []
     /// Ties the mark to its data, because a fresh copy can be laid over the directory.
     fileprivate var lineage = Lineage()
+    /// The start's `--force-new-cluster-bump-amount`. Nil in the marks of releases that ignored it.
+    private var revisionBump: Int64?
 
     /// Stands for the mark of release 0.2.0, which has no content.
     package init() {}
 
     package init(_ configuration: MemberConfiguration, _ start: StartingPoint) {
       (peerURLs, lineage) = (configuration.sortedPeerURLs, start.committed)
+      revisionBump = configuration.forcedRevisionBump
+    }
+
+    /// Whether the revision was raised in the history that `current` continues.
+    func hasRaisedRevision(in current: Lineage) -> Bool {
+      revisionBump ?? 0 > 0 && current.coverage(of: lineage) == .complete
     }
   }
 

@@ -18,10 +18,12 @@ package struct ForcedCluster: Equatable {
   /// - Parameters:
   ///   - membership: as of `applied`.
   ///   - advertised: peer URLs for a member that its own log does not know.
+  ///   - beginsTerm: appends an entry even if the member is alone already.
   /// - Throws: `StorageError` if the member was removed: its id cannot come back.
   package init(
     member: MemberID, name: String, advertised: [String], membership: Membership,
-    applied: LogIndex, hardState: HardState, base: SnapshotMetadata, entries: [Entry]
+    applied: LogIndex, hardState: HardState, base: SnapshotMetadata, entries: [Entry],
+    beginsTerm: Bool = false
   ) throws(StorageError) {
     let commit = max(hardState.commit, applied, base.index)
     // An uncommitted removal of this member would leave no member. It is dropped, and the normal
@@ -66,7 +68,7 @@ package struct ForcedCluster: Equatable {
     var tail =
       changes.map { (Entry.Kind.configurationChange, $0.encoded()) }
       + moved.map { ($0.kind, $0.data) }
-    if tail.isEmpty, kept.count < entries.count { tail = [(.normal, [])] }
+    if tail.isEmpty, beginsTerm || kept.count < entries.count { tail = [(.normal, [])] }
     let term = max(hardState.term, last.1) + (tail.isEmpty ? 0 : 1)
     appended = tail.enumerated().map { position, entry in
       Entry(term: term, index: last.0 + LogIndex(position + 1), kind: entry.0, data: entry.1)

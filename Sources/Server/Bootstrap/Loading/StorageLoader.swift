@@ -182,12 +182,11 @@ package struct StorageLoader: Sendable {
       retryPeriod: configuration.requestTimeout,
       checkpointInterval: configuration.featureGates.isEnabled(.leaseCheckpoint)
         ? Self.leaseCheckpointInterval : nil)
+    let settings = Machine.Settings(
+      member: member, cluster: cluster, maxLearners: configuration.maxLearners,
+      everAdded: joining?.everAdded)
     var machine = try StoreLoader.load(
-      backend: backend,
-      settings: .init(
-        member: member, cluster: cluster, maxLearners: configuration.maxLearners,
-        everAdded: joining?.everAdded),
-      lessor: lessor, position: base, failed: failed)
+      backend: backend, settings: settings, lessor: lessor, position: base, failed: failed)
     // A store with a damaged value has no hash, and reports that once it runs.
     if !isNew, !configuration.forceNewCluster,
       configuration.featureGates.isEnabled(.initialCorruptCheck),
@@ -198,16 +197,29 @@ package struct StorageLoader: Sendable {
         try await InitialCorruptCheck.run(hash, of: owner, peers: peers, timeout: timeout, $0)
       }
     }
-    let applied = machine.applied
-    var (hardState, entries) = (hardState, entries)
+    var (hardState, base, entries, previous) = (hardState, base, entries, previous)
     if configuration.forceNewCluster, !isNew {
-      let forced = try force(
-        member, machine.membership, applied, hardState: hardState, base: base, entries: entries)
-      log.append(hardState: forced.hardState, entries: forced.appended)
-      try log.flush(sync: true)
+      let (forced, raisesRevision) = try planForcedStart(
+        machine, hardState: hardState, base: base, entries: entries)
       hardState = forced.hardState
-      entries = forced.kept + forced.appended
+      if raisesRevision {
+        // Without a tie, a store that is ahead of its WAL can look like that of another cluster.
+        previous = try WALTie.renew(in: log, previous: previous, origin: previous?.origin)
+        machine.setWALTie(previous?.encoded)
+        base = try raiseRevision(forced, of: consume machine, in: backend)
+        log.append(snapshot: base)
+        log.append(hardState: hardState, entries: [])
+        try log.flush(sync: true)
+        entries = []
+        machine = try StoreLoader.load(
+          backend: backend, settings: settings, lessor: lessor, position: base, failed: failed)
+      } else {
+        log.append(hardState: hardState, entries: forced.appended)
+        try log.flush(sync: true)
+        entries = forced.kept + forced.appended
+      }
     }
+    let applied = machine.applied
     // Only now, because the previous release must still be able to start after a failure above.
     try backend.upgradeFormat(log: self.log)
     try machine.kv.store.buffers.renew()
@@ -253,22 +265,5 @@ package struct StorageLoader: Sendable {
       machine: Handover(machine), applied: applied, revision: revision, membership: membership,
       hardState: hardState, base: base, entries: entries, confState: confState, isNew: isNew,
       start: start, origin: origin)
-  }
-
-  private func force(
-    _ member: MemberID, _ membership: Membership, _ applied: LogIndex, hardState: HardState,
-    base: SnapshotMetadata, entries: [Entry]
-  ) throws(StorageError) -> ForcedCluster {
-    let forced = try ForcedCluster(
-      member: member, name: configuration.name,
-      advertised: configuration.advertisePeerURLs.map(\.description), membership: membership,
-      applied: applied, hardState: hardState, base: base, entries: entries)
-    self.log.warn(
-      "forcing restart member: it is alone in its cluster from now on. Start it without "
-        + "--force-new-cluster the next time, and the other members never again with their old data",
-      ("local-member-id", member.hex), ("commit-index", forced.hardState.commit),
-      ("removed-members", forced.removed.map(\.hex)),
-      ("adopted-entries", entries.count { $0.index > max(hardState.commit, applied) }))
-    return forced
   }
 }

@@ -10,6 +10,7 @@ STORIES = {
     "way-back": sole.WayBack,
     "back-from-etcd": sole.BackFromEtcd,
     "backup": sole.Backup,
+    "forced-start": sole.ForcedStart,
     "defrag": tools.Defrag,
     "export": tools.Export,
     "snapshot-restore": tools.SnapshotRestore,

@@ -9,6 +9,7 @@ from ..keys import call
 from ..stage import copy_tree
 from .base import Story
 
+FORCED = ["--force-new-cluster", f"--force-new-cluster-bump-amount={10**9}"]
 TOOK_OVER = "took over a data directory of etcd"
 
 
@@ -115,3 +116,16 @@ class Backup(Story):
         shutil.rmtree(self.member.data)
         self.apusutl("backup", "restore", self.backup_url, *self.restore_flags)
         super().verify()
+
+
+class ForcedStart(Story):
+    """It raises the revision, and is repeated with the same flags."""
+
+    def act(self):
+        self.member.flags = FORCED
+        self.live(logs=["bumping latest revision"])
+
+    def verify(self):
+        self.member.flags = FORCED
+        super().verify()
+        assert self.member.status()["header"]["revision"] > 10**9
