@@ -332,7 +332,7 @@ let package = Package(
       dependencies: [
         "ApusCommandKit", "ApusDiagnosis", "ApusSnapshotCommands", "EtcdClient", "EtcdAPI",
         "ApusBase", "ApusActors", "ApusBackup", "ApusTLS", "ApusHTTP", "ApusHTTP1", "ApusUsage",
-        "CApusProcess", protobuf,
+        "ApusStorage", "CApusProcess", protobuf,
       ],
       path: "Sources/Tools/apusctl", swiftSettings: settings),
     .executableTarget(

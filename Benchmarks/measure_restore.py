@@ -107,7 +107,7 @@ def measure(kind: str, endpoint: str, revision: int) -> str:
     flags = ["--data-dir", member.data, "--name", member.name, "--initial-cluster", cluster.initial_cluster,
              "--initial-advertise-peer-urls", member.peer_url]
     file = cluster.folder / "snapshot.db"
-    commands = [[APUSUTL, "backup", "restore", "s3://bucket/backup", "--s3-endpoint", endpoint, *flags]] if kind == "apus" else [
+    commands = [[APUSUTL, "backup", "restore", "s3://bucket/backup", "--s3-endpoint", endpoint, "--bump-revision=0", *flags]] if kind == "apus" else [
         ["curl", "-sSf", "-o", file, f"{endpoint}/bucket/snapshot.db"], [ETCDUTL, "snapshot", "restore", file, *flags]]
     try:
         os.sync()

@@ -35,7 +35,8 @@ extension EtcdClient {
     /// Streams a backup of the whole store from one member.
     ///
     /// Write the chunks to a file in order. `etcdutl snapshot restore` and `apusutl snapshot
-    /// restore` accept that file.
+    /// restore` accept that file. The call needs no quorum, so a member that is cut off returns old
+    /// data. A linearizable read at that member beforehand rules this out.
     public func snapshot(
       of endpoint: String? = nil
     ) throws(EtcdClientError) -> some AsyncSequence<Data, EtcdClientError> & Sendable {

@@ -9,7 +9,7 @@ public struct CommittedEntries {
   /// Later entries that are not known to be committed.
   public private(set) var uncommitted: [Entry] = []
   public var uncommittedCount: Int { uncommitted.count }
-  /// Why the WAL could not be used, or not to its end.
+  /// Why the member may have had later entries: its WAL could not be used, or not to its end.
   public private(set) var problem: String?
 
   /// Reads the WAL as far as it is readable and continues the store. Writes nothing.
@@ -26,7 +26,12 @@ public struct CommittedEntries {
     let recovered = try recover(reader, store)
     switch Pairing(store, Survey.WAL(recovered)) {
     case .together: break
-    case .gap, .storeAhead: return
+    case .gap:
+      problem = problem ?? "the WAL begins after entry \(recovered.snapshot.index)"
+      return
+    case .storeAhead:
+      problem = problem ?? "the end of the WAL is missing, because it lacks the store's last entry"
+      return
     case .foreign(let reason):
       problem = problem ?? "the WAL does not belong to the store: \(reason)"
       return
@@ -40,10 +45,12 @@ public struct CommittedEntries {
   private mutating func recover(
     _ reader: WALReader, _ store: Survey.Store
   ) throws(WALError) -> WALRecovered {
-    do throws(WALError) { return try reader.recover(from: store.index, isCopy: true) } catch {
+    do throws(WALError) { return try reader.recover(from: store.index) } catch {
       problem = error.description
-      return try reader.readablePrefix(after: store.index, term: store.term)
     }
+    // Only the synced mark may have contradicted the segments.
+    if let copy = try? reader.recover(from: store.index, isCopy: true) { return copy }
+    return try reader.readablePrefix(after: store.index, term: store.term)
   }
 }
 

@@ -140,6 +140,9 @@ public struct Invocation: Sendable {
   /// Those that every command of the program has.
   public let globalFlags: [FlagSpec]
 
+  /// Whether the program runs under the name of etcd's tool, as installers run it.
+  public var isCalledAsEtcdTool: Bool { path.first?.name.hasPrefix("etcd") == true }
+
   /// `$TMPDIR`, or else `/var/tmp` if it exists, because `/tmp` is often in memory.
   public var temporaryDirectory: String {
     if let given = environment["TMPDIR"], !given.isEmpty { return given }

@@ -8,7 +8,8 @@ public enum RestoreCommand {
   public static let spec = CommandSpec(
     "restore", "<filename> --data-dir {output dir} [options]",
     "Creates the data directory of a new cluster's member from a snapshot",
-    examples: ["snapshot restore backup.db --data-dir restored"], flags: flags, action: run)
+    examples: ["snapshot restore backup.db --data-dir restored"], flags: flags + [LossPolicy.flag],
+    action: run)
 
   public static let flags = [
     FlagSpec("data-dir", .string, "", "data directory to create"),
@@ -43,21 +44,16 @@ public enum RestoreCommand {
     guard call.positionals.count == 1 else {
       throw .badArguments("snapshot restore requires exactly one argument")
     }
-    try SnapshotRestore(call).run(
-      snapshot: call.positionals[0], checksHash: !call.flags.bool("skip-hash-check"))
+    // etcd's tools restore any file that opens, and installers rely on that.
+    try SnapshotRestore(call, revisionBump: call.revisionBump()).run(
+      snapshot: call.positionals[0], checksHash: !call.flags.bool("skip-hash-check"),
+      LossPolicy(call, isAccepted: call.isCalledAsEtcdTool))
   }
 }
 
 extension SnapshotRestore {
-  /// Reads ``RestoreCommand/flags``, and checks that the directory can be created.
-  public init(_ call: Invocation) throws(CommandFailure) {
-    let bump = call.flags.int64("bump-revision")
-    guard (bump != 0) == call.flags.bool("mark-compacted") else {
-      throw .badArguments("--mark-compacted required if --revision-bump > 0")
-    }
-    guard (0...1 << 62).contains(bump) else {
-      throw .badArguments("--bump-revision must be between 0 and \(1 << 62)")
-    }
+  /// Reads the member's ``RestoreCommand/flags``, and checks that the directory can be created.
+  public init(_ call: Invocation, revisionBump bump: Int64) throws(CommandFailure) {
     let name = call.flags.string("name")
     let identities: InitialIdentities
     do throws(ConfigurationError) {
@@ -75,5 +71,19 @@ extension SnapshotRestore {
         data.isEmpty ? name + ".etcd" : data, walDirectory: call.flags.string("wal-dir")),
       identities: identities, revisionBump: bump, console: call.console)
     try DirectoryBuilder(directory).checkPlace()
+  }
+}
+
+extension Invocation {
+  /// Reads `--bump-revision` and `--mark-compacted`.
+  public func revisionBump() throws(CommandFailure) -> Int64 {
+    let bump = flags.int64("bump-revision")
+    guard (bump != 0) == flags.bool("mark-compacted") else {
+      throw .badArguments("--mark-compacted required if --revision-bump > 0")
+    }
+    guard (0...1 << 62).contains(bump) else {
+      throw .badArguments("--bump-revision must be between 0 and \(1 << 62)")
+    }
+    return bump
   }
 }

@@ -37,7 +37,7 @@ public struct SnapshotRestore {
 
   public var path: String { directory.path }
 
-  func run(snapshot: String, checksHash: Bool) throws(CommandFailure) {
+  func run(snapshot: String, checksHash: Bool, _ losses: LossPolicy) throws(CommandFailure) {
     log.info(
       "restoring snapshot", ("path", snapshot), ("wal-dir", directory.wal),
       ("data-dir", directory.path))
@@ -45,12 +45,13 @@ public struct SnapshotRestore {
     defer { bar.clear() }
     if checksHash { try checkHash(of: snapshot, bar.advance) }
     try build { scratch, file in
-      if try restoreMember(withExport: snapshot, scratch: scratch + "/store.tmp", to: file) {
-        return
-      }
+      let store = scratch + "/store.tmp"
+      if try restoreMember(withExport: snapshot, scratch: store, to: file, losses) { return }
       do throws(BackendError) { try BoltReader(path: snapshot).verifyChecksum() } catch {
         guard case .badSnapshot(_, .wrongChecksum) = error else { throw error }
-        console.printError("Warning: \(snapshot) is damaged, so some restored values may be wrong")
+        try losses.admit(
+          "\(snapshot) is damaged, so some restored values may be wrong",
+          remedy: "Prefer another backup")
       }
       let overrides = try overrides {
         try SnapshotFile.inspect(snapshot, checksHash: false).lastRevision?.main ?? 0
@@ -67,9 +68,9 @@ public struct SnapshotRestore {
   /// The export in a data directory stands for that directory, which is ahead of it after a crash.
   ///
   /// - Returns: false if only the file itself can be restored.
-  private func restoreMember(withExport export: String, scratch: String, to file: String) throws
-    -> Bool
-  {
+  private func restoreMember(
+    withExport export: String, scratch: String, to file: String, _ losses: LossPolicy
+  ) throws -> Bool {
     guard let layout = try MemberDirectory(withDatabase: FileSystem.resolved(export)),
       try FileSystem.exists(export)
     else { return false }
@@ -90,7 +91,10 @@ public struct SnapshotRestore {
       _ = try backend.hashBackend()
       let committed = CommittedEntries(walDirectory: layout.wal, after: backend)
       if let problem = committed.problem {
-        console.printError("Warning: writes that are only in the WAL may be missing: \(problem)")
+        try losses.admit(
+          "writes that are only in the WAL may be missing: \(problem)",
+          remedy: "If the member has a --wal-dir, pass it to \"apusutl snapshot save FILE "
+            + "--data-dir \(layout.path)\", and restore that file")
       }
       let store = try OfflineStore(backend: backend) { [console] in console.exit(with: $0) }
       for entry in committed.entries { try store.apply(entry) }
@@ -100,9 +104,11 @@ public struct SnapshotRestore {
       _ = try SnapshotFile.export(from: try backend.makeReadView(), to: file, overrides: changes)
       return true
     } catch {
-      if error.isFailedLookAtDatabase { throw error }
-      console.printError(
-        "Warning: restoring \(export) alone, which may lack the member's last writes: \(error)")
+      if error is CommandFailure || error.isFailedLookAtDatabase { throw error }
+      try losses.admit(
+        "\(export) alone may lack the member's last writes: \(error)",
+        remedy: "Stop the member, and restore the file that \"apusutl salvage FILE --data-dir "
+          + "\(layout.path)\" saves")
       return false
     }
   }
@@ -111,14 +117,16 @@ public struct SnapshotRestore {
   ///
   /// - Parameters:
   ///   - forEtcd: exports the replayed store in etcd's format, instead of moving it into place.
-  ///   - replay: gets a temporary directory on the data directory's disk.
-  public func run(forEtcd: Bool = false, replay: (String) throws -> RestoredStore)
+  ///   - replay: gets a temporary directory on the data directory's disk, and returns the store
+  ///     with any changes to it.
+  public func run(forEtcd: Bool, replay: (String) throws -> (RestoredStore, SnapshotOverrides))
     throws(CommandFailure)
   {
     try build { scratch, file in
-      let store = try replay(scratch)
+      let (store, changes) = try replay(scratch)
       defer { withExtendedLifetime(store) {} }
       var overrides = try overrides { store.position.revision }
+      overrides.add(changes)
       log.info(
         "writing the data directory", ("wal-dir", directory.wal), ("data-dir", directory.path),
         ("member-id", identities.localID.hex), ("cluster-id", identities.clusterID.hex))
@@ -200,9 +208,6 @@ public struct SnapshotRestore {
     }
   }
 
-  /// Leaves room for more writes than any cluster makes.
-  private static let revisionMax = Int64.max - 1 << 60
-
   /// What the new cluster does not take over from the old one.
   private func overrides(revision: () throws -> Int64) throws -> SnapshotOverrides {
     var overrides = SnapshotOverrides()
@@ -213,19 +218,7 @@ public struct SnapshotRestore {
     overrides.clear(.cluster)
     overrides.replaceMembership(membership)
     if revisionBump > 0 {
-      let newest = try revision()
-      guard newest <= Self.revisionMax - revisionBump else {
-        throw CommandFailure.badArguments(
-          "--bump-revision would raise revision \(newest) above \(Self.revisionMax); give a lower number"
-        )
-      }
-      let raised = Revision(main: newest + revisionBump)
-      log.info(
-        "bumping latest revision", ("latest-revision", "\(newest)"),
-        ("bump-amount", "\(revisionBump)"), ("new-latest-revision", "\(raised.main)"))
-      // An empty record, as etcd writes it, carries the revision.
-      overrides.set(.key, RevisionKey.bytes(raised), [])
-      overrides.set(.meta, BackendKey.scheduledCompactRevision, RevisionKey.bytes(raised))
+      overrides.add(try .raising(try revision(), by: revisionBump, console: console))
     }
     return overrides
   }
@@ -244,5 +237,21 @@ public struct SnapshotRestore {
 
   private func failure(_ message: String, notice: String? = nil) -> CommandFailure {
     CommandFailure(CommandFailure.Code.error, message, notice: notice)
+  }
+}
+
+extension SnapshotOverrides {
+  /// What `--bump-revision` changes in a store whose revision is `newest`.
+  public static func raising(_ newest: Int64, by amount: Int64, console: Console)
+    throws(CommandFailure) -> SnapshotOverrides
+  {
+    let bump: RevisionBump
+    do { bump = try RevisionBump(of: newest, by: amount) } catch {
+      throw .badArguments("--bump-revision \(error)")
+    }
+    ConsoleLog(console: console).info(
+      "bumping latest revision", ("latest-revision", "\(newest)"), ("bump-amount", "\(amount)"),
+      ("new-latest-revision", "\(bump.raised.main)"))
+    return bump.overrides
   }
 }

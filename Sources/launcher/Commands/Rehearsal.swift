@@ -85,7 +85,9 @@ struct Rehearsal: ParsableArguments {
         "--\(flag)=\($0)"
       }
     }
-    try apusutl(["backup", "restore", url, "--output=" + snapshot] + selection + access)
+    // No client has seen this cluster, and whoever browses it wants the history.
+    try apusutl(
+      ["backup", "restore", url, "--output=" + snapshot, "--bump-revision=0"] + selection + access)
     // The mark is durable before there is any data from which a member could start.
     try WholeFile.replace(cluster.rehearsalPath, with: Self.unfinishedMark)
     try WholeFile.replace(cluster.identityPath, with: ClusterIdentity(of: cluster).text)

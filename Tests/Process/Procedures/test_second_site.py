@@ -210,16 +210,18 @@ def test_a_voter_whose_data_differs_is_named_and_replaced(site):
 # recover
 
 
-def test_recover_warns_of_a_damaged_wal_and_of_outvoted_data(site):
+def test_recover_takes_a_damaged_wal_and_outvoted_data_only_on_request(site):
     site.members = [member := site.host("m1")]
     site.boot(member)
     site.verify()
     member.stop(TIMEOUT)
-    (segment,) = member.data.glob("member/wal/*.wal")
-    segment.write_bytes(segment.read_bytes().replace(b"<value of", b"<walue of"))
     (member.data / "member/store/diverged").touch()
     source = member.data.rename(site.folder / "source")
-    report = run([kit.APUSUTL, "recover", source, "--data-dir", member.data])
+    recover = [kit.APUSUTL, "recover", source, "--data-dir", member.data]
+    assert "differed from the majority's" in run(recover, 1)
+    (segment,) = source.glob("member/wal/*.wal")
+    segment.write_bytes(segment.read_bytes().replace(b"<value of", b"<walue of"))
+    report = run([*recover, "--accept-loss"])
     assert "may be missing" in report and "differed from the majority's" in report
     site.boot(member)
     site.verify()

@@ -85,7 +85,8 @@ private struct Texts {
     case .foreignWAL(let reason):
       "the store \(layout.store) and the WAL \(layout.wal) do not belong together: \(reason). Nothing "
         + "was changed. Put back a store and a WAL from the same directory, or \(replaceMember). "
-        + "\"apusutl snapshot save FILE --data-dir \(layout.path)\" saves what the store holds"
+        + "\"apusutl snapshot save FILE --data-dir \(layout.path) --accept-loss\" saves what the "
+        + "store holds"
     case .twoStores: twoStores
     case .twoWALs:
       "\(layout.path) holds a WAL of its own, and --wal-dir names a different one. Nothing was "

@@ -3,6 +3,7 @@
 import ApusBase
 import ApusCommandKit
 import ApusSnapshotCommands
+import ApusStorage
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
@@ -14,7 +15,19 @@ enum SnapshotCommand {
     subcommands: [
       CommandSpec(
         "save", "<filename>", "Downloads a snapshot from one member",
-        examples: ["snapshot save backup.db --endpoints 10.0.1.10:2379"], action: save),
+        examples: ["snapshot save backup.db --endpoints 10.0.1.10:2379"],
+        details: """
+          Downloads a snapshot from one member.
+
+          It fails, and keeps any previous file, unless a quorum confirms that the member is up to
+          date. Under the name etcdctl it only warns of that, unless --consistency=l is given.
+          """,
+        flags: [
+          FlagSpec(
+            "consistency", .string, "l", values: ["l", "s"],
+            "l (linearizable) is always current; s (serializable) needs no quorum, but may be stale"
+          )
+        ], action: save),
       SnapshotStatusCommand.spec,
       RestoreCommand.spec,
     ])
@@ -22,6 +35,11 @@ enum SnapshotCommand {
   /// The image is followed by a SHA-256, and pages are multiples of a sector.
   private static let checksumBytes = 32
   private static let sectorBytes = 512
+  /// Behind a proxy, the first download may come from a healthy member that lags for a moment.
+  private static let downloadsMax = 3
+  /// How long a command that goes on in any case waits for a quorum.
+  private static let lenientTimeout = Duration.seconds(5)
+  private static let rescue = "To save what the member has without a quorum, add --consistency=s"
 
   private static func failure(_ message: String) -> CommandFailure {
     CommandFailure(CommandFailure.Code.interrupted, message)
@@ -31,6 +49,11 @@ enum SnapshotCommand {
   private static func save(_ call: Invocation) async throws(CommandFailure) {
     guard call.positionals.count == 1 else {
       throw .badArguments("snapshot save expects one argument <filename>")
+    }
+    let consistency = call.flags.string("consistency")
+    guard consistency == "l" || consistency == "s" else {
+      throw CommandFailure(
+        CommandFailure.Code.badFeature, "unknown consistency flag \(GoText.quote(consistency))")
     }
     let session = try await call.connect()
     guard session.endpoints.count == 1 else {
@@ -45,10 +68,12 @@ enum SnapshotCommand {
     }
     let version: String
     do throws(CommandFailure) {
-      version = try await receive(into: descriptor, session)
-      close(descriptor)
+      defer { close(descriptor) }
+      version =
+        consistency == "s"
+        ? try await receive(into: descriptor, session)
+        : try await receiveCurrent(into: descriptor, at: part, session, call)
     } catch {
-      close(descriptor)
       unlink(part)
       throw error
     }
@@ -65,11 +90,51 @@ enum SnapshotCommand {
     open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
   }
 
+  /// Like ``receive(into:_:)``, for a snapshot that must pass a ``SnapshotBarrier``.
+  private static func receiveCurrent(
+    into descriptor: Int32, at path: String, _ session: Session, _ call: Invocation
+  ) async throws(CommandFailure) -> String {
+    // Installers such as Kubespray rescue a survivor's data with etcdctl, and pass no flag.
+    let isLenient = call.isCalledAsEtcdTool && !call.flags.isSet("consistency")
+    func doubt(_ reason: String) throws(CommandFailure) {
+      let text = "the snapshot may lack recent writes, because \(reason)"
+      guard isLenient else {
+        throw failure("\(text). Nothing was saved. Try another member. \(rescue)")
+      }
+      call.console.printError("Warning: \(text)")
+    }
+    let timeout = isLenient ? min(session.commandTimeout, lenientTimeout) : session.commandTimeout
+    let barrier: SnapshotBarrier
+    do { barrier = try await SnapshotBarrier(session, timeout: timeout) } catch {
+      // The download would fail too, and for a reason that has nothing to do with a quorum.
+      if error.lacksPermission || error.connectionError != nil && timeout == session.commandTimeout
+      {
+        throw CommandFailure(error, code: CommandFailure.Code.interrupted)
+      }
+      try doubt("no quorum has confirmed that \(session.endpoints[0]) is up to date (\(error))")
+      return try await receive(into: descriptor, session)
+    }
+    var version = ""
+    var reason = "it comes from a member that has not reached revision \(barrier.revision)"
+    for _ in 1...downloadsMax {
+      version = try await receive(into: descriptor, session)
+      do { if try barrier.isPassed(bySnapshotAt: path) { return version } } catch {
+        reason = "it cannot be read (\(error))"
+        break
+      }
+    }
+    try doubt(reason)
+    return version
+  }
+
   /// Writes the stream to a file and makes it durable; returns the server's version.
   private static func receive(
     into descriptor: Int32, _ session: Session
   ) async throws(CommandFailure) -> String {
     let code = CommandFailure.Code.interrupted
+    guard lseek(descriptor, 0, SEEK_SET) == 0, ftruncate(descriptor, 0) == 0 else {
+      throw failure("could not write the snapshot: \(SystemText.error(errno))")
+    }
     let stream = try await reporting(code: code) { () async throws(EtcdClientError) in
       try session.client.snapshot(endpoint: session.endpoints[0], timeout: session.longTimeout)
     }

@@ -24,16 +24,29 @@ extension EtcdClient {
   func scrape(
     endpoint: Endpoint, relayedFrom member: MemberID? = nil, timeout: Duration
   ) async -> PageOutcome<MetricsAnswer> {
+    await fetch(
+      member.map { "/ui/members/\($0.hex)/metrics" } ?? "/metrics", named: "/metrics",
+      headers: member == nil ? [] : [HTTPField("Content-Type", "application/json")],
+      at: endpoint, timeout: timeout)
+  }
+
+  /// Reads any page by HTTP/1, and fails unless its status is 200.
+  ///
+  /// - Parameter name: what errors call the page.
+  func fetch(
+    _ path: String, named name: String, headers: [HTTPField] = [], at endpoint: Endpoint,
+    timeout: Duration
+  ) async -> PageOutcome<MetricsAnswer> {
     await page(at: endpoint, timeout: timeout) { connection, host, finish in
-      let path = member.map { "/ui/members/\($0.hex)/metrics" } ?? "/metrics"
-      let headers = member == nil ? [] : [HTTPField("Content-Type", "application/json")]
-      let fetch = HTTP1Fetch(path, host: host, headers: headers) { finish(Self.answer(in: $0)) }
+      let fetch = HTTP1Fetch(path, host: host, headers: headers) {
+        finish(Self.answer(in: $0, to: name))
+      }
       connection.startReading(onBytes: fetch.receive, onEnd: { _ in fetch.receiveEnd() })
       connection.write(fetch.request)
     }
   }
 
-  private static func answer(in outcome: HTTP1Fetch.Outcome) -> Result<
+  private static func answer(in outcome: HTTP1Fetch.Outcome, to name: String) -> Result<
     MetricsAnswer, EtcdClientError
   > {
     switch outcome {
@@ -42,12 +55,12 @@ extension EtcdClient {
         MetricsAnswer(text: String(decoding: body, as: UTF8.self), date: head.headers.first("Date"))
       )
     case .success(let (head, _)):
-      .failure(EtcdClientError(.unavailable, "GET /metrics: \(head.status) \(head.reason)"))
+      .failure(EtcdClientError(.unavailable, "GET \(name): \(head.status) \(head.reason)"))
     case .failure(.unreadable):
-      .failure(EtcdClientError(.unavailable, "GET /metrics: no HTTP/1 response"))
+      .failure(EtcdClientError(.unavailable, "GET \(name): no HTTP/1 response"))
     case .failure(.tooLarge):
       .failure(
-        EtcdClientError(.resourceExhausted, "the response of /metrics is larger than 64 MiB"))
+        EtcdClientError(.resourceExhausted, "the response of \(name) is larger than 64 MiB"))
     }
   }
 

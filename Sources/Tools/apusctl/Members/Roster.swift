@@ -179,7 +179,7 @@ extension EtcdClientError {
   }
 
   /// etcd begins some of these messages with "auth:" instead of "etcdserver:".
-  fileprivate var lacksPermission: Bool {
+  var lacksPermission: Bool {
     message.hasSuffix("user name is empty") || message.hasSuffix("permission denied") && !isOutage
   }
 

@@ -25,7 +25,7 @@ enum ExportCommand {
     var output = KeyFileWriter(call.console)
     do { try await export(call, to: &output) } catch {
       // Even before the first key, because an empty file stands for an empty prefix.
-      if call.console.terminalWidth() == nil { output.fail() } else { output.finish() }
+      if call.console.isOutputTerminal { output.finish() } else { output.fail() }
       throw error
     }
   }

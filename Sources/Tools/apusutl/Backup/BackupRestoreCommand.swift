@@ -2,7 +2,9 @@ import ApusBackup
 import ApusBase
 import ApusCommandKit
 import ApusSnapshotCommands
+import ApusStorage
 import RaftActor
+import StoreActor
 
 enum BackupRestoreCommand {
   static let spec = CommandSpec(
@@ -10,6 +12,8 @@ enum BackupRestoreCommand {
     "Creates a member's data directory, or a snapshot, as of a time or revision",
     details:
       "Without --to-time, --to-revision or --to-index, it restores the newest archived state.\n"
+      + "It raises the revision beyond all that the backup holds, and marks the history as\n"
+      + "compacted, so that clients read their keys again instead of missing writes.\n"
       + "With --data-dir, it takes the flags of \"snapshot restore\". The backup is not changed.",
     flags: flags + memberFlags + RestorePoint.flags + BackupSource.replayFlags, action: run)
 
@@ -17,49 +21,88 @@ enum BackupRestoreCommand {
     FlagSpec("output", .string, "", short: "o", "snapshot file to create"),
     FlagSpec("to-index", .int64, "0", "Raft entry to go back to, as printed for the first member"),
     FlagSpec.toggle("skip-hash-check", "do not compare the result with the cluster's hash"),
+    FlagSpec(
+      "bump-revision", .int64, "0",
+      "add this to the revision; 0 keeps it and the history (default: a billion or more)"),
+    FlagSpec.toggle("mark-compacted", "implied whenever the revision is raised"),
   ]
   private static let memberFlags =
-    RestoreCommand.flags.filter { $0.name != "skip-hash-check" } + [
+    RestoreCommand.flags.filter { flag in !flags.contains { $0.name == flag.name } } + [
       FlagSpec.toggle("for-etcd", "create a directory on which etcd can start too; slower")
     ]
 
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {
     let (url, isJSON) = (try call.backupURL(), try call.wantsJSON())
-    let point = try point(call)
+    let (point, givenBump) = (try point(call), try givenBump(call))
     let member = try member(call)
     var output: SnapshotOutput?
     if member == nil { output = try SnapshotOutput(path: call.flags.string("output")) }
     let source = try BackupSource(url: url, call)
     defer { withExtendedLifetime(source) {} }
     let history = try source.history(for: point)
-    var position = history.end
-    func replay(in directory: String) throws(CommandFailure) -> RestoredStore {
+    let highest = givenBump == nil ? try highestRevision(in: source) : 0
+    var (position, bump) = (history.end, Int64(0))
+    func replay(in directory: String) throws(CommandFailure) -> (RestoredStore, SnapshotOverrides) {
       let store = try source.replay(history, in: directory) {
         try $0.restore(to: point, checksHash: !call.flags.bool("skip-hash-check"))
       }
       position = store.position
-      return store
+      bump = givenBump ?? defaultBump(from: position.revision, beyond: highest)
+      guard bump > 0 else { return (store, SnapshotOverrides()) }
+      return (store, try .raising(position.revision, by: bump, console: call.console))
     }
     source.progress.logsStages = member != nil
     try member?.run(forEtcd: call.flags.bool("for-etcd"), replay: replay)
     if let output {
-      let store = try replay(in: Path.directory(of: output.path))
+      let (store, changes) = try replay(in: Path.directory(of: output.path))
       defer { withExtendedLifetime(store) {} }
       try output.write(
-        OfflineSnapshot(backend: store.backend, walDirectory: nil, console: call.console))
+        OfflineSnapshot(backend: store.backend, console: call.console, changes: changes))
     }
     let name = history.id.fullName
     guard !isJSON else {
-      return call.console.print(position.json.appending(["history": .string(name)]).goText)
+      return call.console.print(
+        position.json.appending(["history": .string(name), "bumpRevision": .int(bump)]).goText)
     }
     call.console.print(
       "Restored \(position.text) of history \(name) to \(member?.path ?? call.flags.string("output"))"
     )
+    if bump > 0 { call.console.print("Raised the revision to \(position.revision + bump)") }
     if member != nil {
       call.console.print(
-        "Other members reach the same point with: --history \(name) --to-index \(position.index)")
+        "Other members reach the same point with: --history \(name) --to-index \(position.index) "
+          + "--bump-revision \(bump)")
     }
+  }
+
+  /// Nil if the command is to choose it.
+  private static func givenBump(_ call: Invocation) throws(CommandFailure) -> Int64? {
+    var call = call
+    if !call.flags.isSet("mark-compacted") {
+      let isRaised = !call.flags.isSet("bump-revision") || call.flags.int64("bump-revision") != 0
+      try CommandFailure.translating { try call.flags.set("mark-compacted", "\(isRaised)") }
+    }
+    if !call.flags.isSet("bump-revision"), call.flags.bool("mark-compacted") { return nil }
+    return try call.revisionBump()
+  }
+
+  /// Other histories count, because clients may have followed the cluster of an earlier restore.
+  private static func highestRevision(in source: BackupSource) throws(CommandFailure) -> Int64 {
+    do {
+      return try source.listing { try $0.histories(named: "", for: .end) }.map(\.end.revision).max()
+        ?? 0
+    } catch {
+      throw error.adding("To restore without listing all histories, give --bump-revision")
+    }
+  }
+
+  /// Leads at least half a billion beyond `highest`. It is rounded to billions, so that all members
+  /// get the same number even if the backup still grows.
+  private static func defaultBump(from restored: Int64, beyond highest: Int64) -> Int64 {
+    let step = RevisionBump.usualAmount
+    let distance = min(max(highest, restored) - restored, 1 << 62)
+    return (distance + step / 2) / step * step + step
   }
 
   private static func point(_ call: Invocation) throws(CommandFailure) -> RestorePoint {
@@ -80,7 +123,7 @@ enum BackupRestoreCommand {
         throw .badArguments(
           "give --data-dir for a member's data directory, or --output for a snapshot file")
       }
-      return try SnapshotRestore(call)
+      return try SnapshotRestore(call, revisionBump: 0)
     }
     guard let flag = memberFlags.first(where: { call.flags.isSet($0.name) }) else { return nil }
     throw .badArguments("--\(flag.name) is for a data directory, and cannot be given with --output")

@@ -122,7 +122,7 @@ enum CheckCommand {
     } else if store.damage == nil {
       lines.append(
         "If not: all up to entry \(store.index) (revision \(store.revision)) can be saved with "
-          + "\"snapshot save FILE --data-dir \(directory.path)\(walFlag)\" and "
+          + "\"snapshot save FILE --data-dir \(directory.path)\(walFlag) --accept-loss\" and "
           + "\"snapshot restore FILE\".")
     } else {
       var line =

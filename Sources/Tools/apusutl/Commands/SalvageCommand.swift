@@ -20,6 +20,7 @@ enum SalvageCommand {
     flags: [
       FlagSpec("data-dir", .string, "", "Required. Data directory of the member").required,
       FlagSpec("wal-dir", .string, "", "Its WAL directory (default: inside --data-dir)"),
+      LossPolicy.flag,
     ],
     action: run)
 
@@ -47,7 +48,7 @@ enum SalvageCommand {
     try? Directory.removeAll(scratch)
     defer { try? Directory.removeAll(scratch) }
     let losses = try CommandFailure.translating {
-      try salvage(layout, to: path, scratch: scratch, timeout: timeout, console)
+      try salvage(layout, to: path, scratch: scratch, timeout: timeout, LossPolicy(call), console)
     }
     let values = losses.count { if case .value = $0 { true } else { false } }
     let others = losses.count - values
@@ -65,7 +66,7 @@ enum SalvageCommand {
 
   private static func salvage(
     _ layout: MemberDirectory, to path: String, scratch: String, timeout: Duration,
-    _ console: Console
+    _ policy: LossPolicy, _ console: Console
   ) throws -> [StoreLoss] {
     // This is the plan for the case that the store is of no use at all.
     let fallback = try DataDirectory(layout, for: .read(mayRebuild: true)) {
@@ -88,20 +89,24 @@ enum SalvageCommand {
       fallback.wal?.lastIndex ?? 0 >= stored ?? 0
     {
       console.print("The store is damaged, but \(export.path) and the WAL hold all its data.")
-      try OfflineSnapshot(
-        backend: fallback.currentStore(scratch: scratch + "/rebuilt"), walDirectory: layout.wal,
-        console: console, knownCommit: stored ?? 0
-      ).save(to: path)
+      var snapshot = OfflineSnapshot(
+        backend: try fallback.currentStore(scratch: scratch + "/rebuilt"), console: console)
+      try snapshot.replay(layout.wal, knownCommit: stored ?? 0, policy)
+      try snapshot.save(to: path)
       return []
     }
     for loss in losses { console.print(loss.line) }
     let backend = try salvaged.get()
+    var snapshot = OfflineSnapshot(backend: backend, console: console)
     // Without the index of the last applied entry, entries would be applied twice.
-    let isPositionLost = try stored == 0 && backend.makeReadView().lastRevision() != nil
-    if isPositionLost { console.print("lost: the store's position in the WAL, and so the WAL") }
-    try OfflineSnapshot(
-      backend: backend, walDirectory: isPositionLost ? nil : layout.wal, console: console
-    ).save(to: path)
+    if try stored == 0 && backend.makeReadView().lastRevision() != nil {
+      try policy.admit(
+        "the store's position in the WAL is lost, and so are the writes that only the WAL holds",
+        remedy: "Prefer another member or a backup")
+    } else {
+      try snapshot.replay(layout.wal, policy)
+    }
+    try snapshot.save(to: path)
     return losses
   }
 }

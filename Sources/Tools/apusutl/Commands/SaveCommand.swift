@@ -3,6 +3,7 @@
 import ApusCommandKit
 import ApusConfiguration
 import ApusDataDirectory
+import ApusSnapshotCommands
 
 enum SaveCommand {
   static let spec = CommandSpec(
@@ -13,6 +14,7 @@ enum SaveCommand {
     flags: [
       FlagSpec("data-dir", .string, "", "Required. Data directory of the member").required,
       FlagSpec("wal-dir", .string, "", "WAL directory of the member (default: inside --data-dir)"),
+      LossPolicy.flag,
     ],
     action: run)
 
@@ -26,9 +28,9 @@ enum SaveCommand {
       call.flags.string("data-dir"), walDirectory: call.flags.string("wal-dir"))
     let member = try StoppedMember(layout, timeout: call.flags.duration("timeout"))
     try member.withStore(scratch: path + ".store.part") { directory, backend in
-      if let problem = directory.problem { call.console.printError("Warning: \(problem)") }
-      try OfflineSnapshot(backend: backend, walDirectory: layout.wal, console: call.console)
-        .save(to: path)
+      var snapshot = OfflineSnapshot(backend: backend, console: call.console)
+      try snapshot.replay(layout.wal, problem: directory.problem, LossPolicy(call))
+      try snapshot.save(to: path)
     }
     call.console.print("Snapshot saved at \(path)")
   }

@@ -10,9 +10,6 @@ import RaftActor
 import StoreActor
 
 enum RecoverCommand {
-  /// More than a day of 10,000 writes per second that the member may have missed.
-  private static let defaultBump = "1000000000"
-
   static let spec = CommandSpec(
     "recover", "<directory> --data-dir {output dir} [options]",
     "Creates a new cluster from a stopped member when the others are lost",
@@ -25,8 +22,10 @@ enum RecoverCommand {
       --initial-advertise-peer-urls is given, its only member has the old one's name and peer URLs.
       """,
     flags: RestoreCommand.flags.map {
-      $0.name == "bump-revision" ? FlagSpec($0.name, .int64, defaultBump, $0.usage) : $0
+      $0.name == "bump-revision"
+        ? FlagSpec($0.name, .int64, "\(RevisionBump.usualAmount)", $0.usage) : $0
     } + [
+      LossPolicy.flag,
       FlagSpec("source-wal-dir", .string, "", "the stopped member's --wal-dir, if it has one"),
       .toggle("rehearsal", "do not check that the voters of the old cluster are gone"),
     ], needsWholeName: true, action: run)
@@ -65,13 +64,14 @@ enum RecoverCommand {
 
   private static func recover(_ survivor: Survivor, _ call: Invocation) throws {
     let console = call.console
-    let restore = try SnapshotRestore(withDefaults(call, survivor))
+    let restoring = try withDefaults(call, survivor)
+    let restore = try SnapshotRestore(restoring, revisionBump: restoring.revisionBump())
     guard restore.clusterID != survivor.owner.clusterID else {
       throw CommandFailure.badArguments(
         "these flags give the old cluster's ID; omit or change --initial-cluster-token")
     }
     if !call.flags.bool("rehearsal") { try survivor.requireVotersGone() }
-    for warning in survivor.warnings { console.printError("Warning: \(warning)") }
+    for (loss, remedy) in survivor.doubts { try LossPolicy(call).admit(loss, remedy: remedy) }
     let store = try OfflineStore(backend: survivor.backend) { console.exit(with: $0) }
     for entry in survivor.entries { try store.apply(entry) }
     let revision = store.revision

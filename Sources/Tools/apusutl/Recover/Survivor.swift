@@ -20,20 +20,19 @@ struct Survivor {
   /// so the uncommitted ones count too.
   let entries: [Entry]
   let membership: Membership
-  let warnings: [String]
+  /// Why the data may not be the member's newest, or not the cluster's.
+  let doubts: [(loss: String, remedy: String)]
   private let layout: MemberDirectory
 
   init(_ directory: DataDirectory, _ backend: Backend) throws {
     self.backend = backend
     layout = directory.layout
-    guard try WriteAheadLog.exists(directory: layout.wal) else {
-      throw StorageError("\(layout.wal) holds no WAL; if it is elsewhere, pass --source-wal-dir")
-    }
     let wal = try? WALReader(directory: layout.wal).recover(isCopy: true)
     guard let owner = directory.tie?.owner ?? wal?.metadata else {
       throw StorageError(
-        "\(layout.wal) cannot be read. Save the store with \"apusutl snapshot save FILE --data-dir "
-          + "\(layout.path)\", and restore that file")
+        "\(layout.wal) holds no readable WAL. If it is elsewhere, pass --source-wal-dir. Otherwise "
+          + "save the store with \"apusutl snapshot save FILE --data-dir \(layout.path) "
+          + "--accept-loss\", and restore that file")
     }
     let rest = CommittedEntries(walDirectory: layout.wal, after: backend)
     self.owner = owner
@@ -45,11 +44,18 @@ struct Survivor {
       throw StorageError("the member never received any data; use another member or a backup")
     }
     let isListed = membership[id: owner.nodeID] != nil
-    warnings = [
-      (rest.problem ?? directory.problem).map { "the newest writes may be missing: \($0)" },
-      isListed ? nil : "the member was removed or had not caught up, so its data may be old",
+    let remedy = "Prefer another member or a backup"
+    doubts = [
+      (rest.problem ?? directory.problem).map {
+        (
+          "the newest writes may be missing: \($0)",
+          "If the member has a --wal-dir, pass it as --source-wal-dir"
+        )
+      },
+      isListed
+        ? nil : ("the member was removed or had not caught up, so its data may be old", remedy),
       try StoreReplacement(layout).hasDiverged
-        ? "the member's data differed from the majority's; prefer another member or a backup" : nil,
+        ? ("the member's data differed from the majority's", remedy) : nil,
     ].compactMap { $0 }
   }
 

@@ -14,7 +14,7 @@ from kit.snapshots import held, ours, restored
 
 def assert_restores(url, state, folder):
     """The end of the backup has the hash in `state`, and all files are intact."""
-    backup_json("restore", url, "--output", folder / "end.db")
+    backup_json("restore", url, "--output", folder / "end.db", "--bump-revision=0")
     hashed = json.loads(ours("hashkv", folder / "end.db", "-w", "json"))
     assert (hashed["hash"], hashed["compactRevision"]) == state["hash"]
     assert backup_json("verify", url)[0]["problems"] == []
@@ -26,7 +26,7 @@ def test_the_stored_sample_of_format_1_restores(tmp_path):
     [verified] = backup_json("verify", url)
     assert verified["problems"] == [] and verified["hashes"] >= 2
     # This revision lies before the second snapshot, so the restore replays the log.
-    backup_json("restore", url, "--output", tmp_path / "sample.db", "--to-revision", expected["revision"])
+    backup_json("restore", url, "--output", tmp_path / "sample.db", "--to-revision", expected["revision"], "--bump-revision=0")
     with restored(APUSUTL, tmp_path / "sample.db", "apus") as cluster:
         assert json.loads(json.dumps(held(cluster))) == expected["state"]
 

@@ -10,12 +10,13 @@ import types
 
 import pytest
 from kit import APUSUTL, ETCDUTL, Cluster, example_hosts, local_cluster, until
-from kit.backups import backup, backup_json, wait_archived
+from kit.backups import backup, backup_json, histories, wait_archived
 from kit.load import bench
 from kit.local_cluster import Local, apusctl
 from kit.snapshots import held, ours, restored
 
 MANY = 120
+BILLION = 10**9
 
 
 def revision(cluster):
@@ -63,7 +64,7 @@ def story(tmp_path_factory):
 def test_a_revision_is_restored_with_leases_users_and_the_clusters_hash(story, tool, kind, tmp_path):
     file = tmp_path / "before.db"
     # The last moment of this revision has authentication enabled, so the test restores by time.
-    [result] = backup_json("restore", story.url, "--output", file, "--to-time", story.before.point["time"])
+    [result] = backup_json("restore", story.url, "--output", file, "--to-time", story.before.point["time"], "--bump-revision=0")
     assert result["revision"] == story.before.point["revision"]
     assert os.listdir(tmp_path) == ["before.db"]
     with restored(tool, file, kind) as cluster:
@@ -83,10 +84,38 @@ def restore_member(url, member, *flags):
 def test_a_data_directory_is_restored_in_one_command(story, kind):
     cluster = Cluster((kind,))
     [member] = cluster.members
-    restore_member(story.url, member, *([] if kind == "apus" else ["--for-etcd"]))
+    restore_member(story.url, member, "--bump-revision=0", *([] if kind == "apus" else ["--for-etcd"]))
     assert member.store_tree.exists() == (kind == "apus") != (member.data / "member/snap/db").exists()
     with cluster:
         assert held(cluster) == story.after.state
+
+
+@pytest.mark.parametrize("kind", ["apus", "etcd35"])
+def test_a_restored_file_has_a_raised_revision(story, kind, tmp_path):
+    file, point = tmp_path / "restored.db", story.after.point["revision"]
+    assert backup_json("restore", story.url, "--output", file)[0]["bumpRevision"] == BILLION
+    # Scripts may raise it once more.
+    with restored(APUSUTL, file, kind, "--bump-revision=1000", "--mark-compacted") as cluster:
+        assert revision(cluster) == point + BILLION + 1000
+        assert cluster.ctl("get", "", "--prefix").stdout == "last\nvalue\n"
+
+
+def test_no_restore_uses_a_revision_again(tmp_path):
+    url = f"file://{tmp_path}/backup"
+    with Cluster(("apus",), flags=[f"--backup-to={url}"]) as cluster:
+        [member] = cluster.members
+        wait_archived(member, url)
+        cluster.ctl("put", "k", "kept", check=True)
+        for count in (1, 2):
+            cluster.ctl("put", "k", "mistake", check=True)
+            seen = wait_archived(member, url)["revision"]
+            member.stop()
+            shutil.rmtree(member.data)
+            restore_member(url, member, "--to-revision=2")
+            member.start().wait_ready()
+            assert revision(cluster) == 2 + count * BILLION and cluster.ctl("get", "k").stdout == "k\nkept\n"
+            assert "compacted" in cluster.ctl("watch", "k", f"--rev={seen + 1}").stderr
+            until(lambda: len(histories(url)) > count, 60)
 
 
 def test_a_store_is_restored_from_a_work_directory_on_another_file_system(story):
@@ -126,7 +155,7 @@ def test_members_reach_the_same_point_or_notice(story):
     first, second, odd = cluster.members
     try:
         printed = restore_member(story.url, first, "--to-index", story.before.point["raftIndex"], *bump)
-        restore_member(story.url, second, *printed.partition("same point with:")[2].split(), *bump)
+        restore_member(story.url, second, *printed.partition("same point with:")[2].split())
         # This point differs only in that authentication is enabled.
         restore_member(story.url, odd, "--to-revision", story.before.point["revision"], *bump)
         for member in [first.start(), second.start()]:
@@ -161,7 +190,7 @@ def test_the_launcher_rehearses_without_writing_to_the_backup(story, monkeypatch
 
 def test_restore_to_a_revision_and_to_the_end(story, tmp_path):
     for name, flags, expected in (("end.db", [], story.after), ("old.db", ["--to-revision", story.before.point["revision"]], story.before)):
-        done = backup("restore", story.url, "--output", tmp_path / name, *flags)
+        done = backup("restore", story.url, "--output", tmp_path / name, "--bump-revision=0", *flags)
         assert done.stdout.startswith(f"Restored revision {expected.point['revision']} ("), done.stderr
         hashed = json.loads(ours("hashkv", tmp_path / name, "-w", "json"))
         assert (hashed["hash"], hashed["compactRevision"]) == expected.state["hash"]
@@ -198,7 +227,7 @@ def test_long_values_that_were_compacted_away_are_not_in_the_result(tmp_path):
             cluster.ctl("compact", str(revision(cluster) - 5), check=True)
         expected = held(cluster)["hash"][0]
         wait_archived(member, url)
-    backup_json("restore", url, "--output", output)
+    backup_json("restore", url, "--output", output, "--bump-revision=0")
     assert json.loads(ours("hashkv", output, "-w", "json"))["hash"] == expected
     assert output.stat().st_size < 2_000_000
 
@@ -239,7 +268,7 @@ def test_mistakes_are_explained_and_leave_no_file(story, tmp_path):
         ([story.url], "give --data-dir"),
         ([story.url, "--data-dir", tmp_path], "not empty"),
         ([story.url, "--data-dir", tmp_path / "data", "--to-index=1000"], "the backup ends at"),
-        ([*new, "--bump-revision=5"], "cannot be given with --output"),
+        ([*new, "--name=other"], "cannot be given with --output"),
         ([*new, "--as-of=1m"], "a folder keeps no versions"),
         ([*new, "--history=other"], 'has no history "other"'),
     ]:
@@ -307,7 +336,7 @@ def test_changes_of_leader_expiry_and_a_revision_larger_than_a_request(tmp_path)
             follower.kill()
         assert cluster.ctl("put", "uncommitted", "value", "--command-timeout=3s", endpoints=[leader.endpoint]).returncode != 0
     for number, expected in hashes.items():
-        backup_json("restore", url, "--output", tmp_path / f"{number}.db", "--to-revision", number)
+        backup_json("restore", url, "--output", tmp_path / f"{number}.db", "--to-revision", number, "--bump-revision=0")
         assert json.loads(ours("hashkv", tmp_path / f"{number}.db", "-w", "json"))["hash"] == expected
     changes = backup_json("log", url)
     assert [each["operation"] for each in changes if each["key"] == "leased"] == ["put", "lease-end"] * 3
@@ -319,7 +348,7 @@ def test_changes_of_leader_expiry_and_a_revision_larger_than_a_request(tmp_path)
 def test_a_restored_cluster_has_a_history_of_its_own(story, tmp_path):
     url = f"file://{shutil.copytree(story.folder, tmp_path / 'copy')}"
     [old] = backup_json("restore", url, "--output", tmp_path / "old.db", "--to-time", story.before.point["time"])
-    cluster = restored(APUSUTL, tmp_path / "old.db", "apus", "--bump-revision=1000", "--mark-compacted")
+    cluster = restored(APUSUTL, tmp_path / "old.db", "apus")
     cluster.flags = [f"--backup-to={url}"]
     with cluster:
         cluster.ctl("put", "after", "the restore", check=True)

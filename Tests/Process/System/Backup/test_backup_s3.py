@@ -50,7 +50,7 @@ def put_and_archive(cluster, key):
 
 
 def restored_revision(url, environment, folder):
-    done = backup(environment, "restore", url, "--output", folder / "restored.db")
+    done = backup(environment, "restore", url, "--output", folder / "restored.db", "--bump-revision=0")
     assert done.returncode == 0, done.stderr
     status = subprocess.run([APUSUTL, "snapshot", "status", folder / "restored.db", "-w", "json"], capture_output=True, check=True)
     return json.loads(status.stdout)["revision"]

@@ -62,7 +62,7 @@ AFTER = {
     "automatic-membership#preferred-leader": [on("n2", "until curl -s 127.0.0.1:2379/metrics | grep '^etcd_server_is_leader 1'; do sleep 0.5; done")],
     "automatic-membership#shrink-the-cluster": [on("n3", "until curl -sf 127.0.0.1:2379/readyz; do sleep 0.5; done")],
     "change-addresses#all-addresses-have-changed": [on("n1", "apusctl get example", "kept")],
-    "disaster-recovery#force-a-new-cluster": [on("n1", "apusctl get example", "kept")],
+    "disaster-recovery#force-a-new-cluster": [on("n1", "apusctl get example", "kept"), on("n1", "apusctl get example --print-revision-only", "1000000...")],
     "disaster-recovery#save-a-snapshot-without-a-login": [on("n1", "systemctl start apus; until apusctl endpoint health --cluster; do sleep 0.5; done")],
     # The new settings must let a member rejoin with an empty disk.
     "enable-tls#move-to-tls": [on("n3", "systemctl stop apus; rm -r /var/lib/apus/n3; echo ETCD_INITIAL_CLUSTER_STATE=existing >> /etc/default/apus"),

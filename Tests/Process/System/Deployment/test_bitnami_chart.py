@@ -127,3 +127,4 @@ def test_a_release_starts_from_a_snapshot(release):
     release.create(0, 1)
     release.create(2)
     assert {release.ctl(number, "get", "key") for number in range(3)} == {"key\nvalue\n"}
+    assert all(int(release.ctl(number, "get", "key", "--print-revision-only")) > 10**9 for number in range(3))

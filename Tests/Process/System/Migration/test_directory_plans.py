@@ -261,18 +261,20 @@ def test_the_checksum_of_the_export_is_compared(member, tmp_path):
 
 
 @pytest.mark.parametrize("events", ["defrag", "no-wal"])
-def test_all_commands_see_the_same_keys(member, tmp_path):
-    ours("snapshot", "save", tmp_path / "saved", "--data-dir", member.data)
-    ours("salvage", tmp_path / "salvaged", "--data-dir", member.data)
-    ours("snapshot", "restore", database(member), "--skip-hash-check", "--data-dir", tmp_path / "restored")
+def test_all_commands_see_the_same_keys(member, events, tmp_path):
+    flags = ["--accept-loss"] * ("no-wal" in events)
+    ours("snapshot", "save", tmp_path / "saved", "--data-dir", member.data, *flags)
+    ours("salvage", tmp_path / "salvaged", "--data-dir", member.data, *flags)
+    ours("snapshot", "restore", database(member), "--skip-hash-check", "--data-dir", tmp_path / "restored", *flags)
     paths = [member.data, database(member), *(tmp_path / name for name in ("saved", "salvaged", "restored"))]
     (keys,) = {ours("dump", "store", "--table=key", path) for path in paths}
     assert "late" in keys
 
 
 @pytest.mark.parametrize("events", ["bad-value", "bad-value no-wal", "bad-store", "cut-export"])
-def test_salvage_takes_from_the_export_what_the_store_has_lost(member, tmp_path):
-    assert "lost values: 0, other damaged places: 0" in ours("salvage", tmp_path / "saved", "--data-dir", member.data)
+def test_salvage_takes_from_the_export_what_the_store_has_lost(member, events, tmp_path):
+    flags = ["--accept-loss"] * ("no-wal" in events)
+    assert "lost values: 0, other damaged places: 0" in ours("salvage", tmp_path / "saved", "--data-dir", member.data, *flags)
     keys = ours("dump", "store", "--table=key", tmp_path / "saved")
     assert "balance=1000" in keys and "late" in keys
 

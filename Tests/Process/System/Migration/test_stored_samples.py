@@ -25,6 +25,9 @@ def test_a_sample_opens(archive, tmp_path):
     # The preallocated WAL segments take a gigabyte, so they are removed at once. With KEEP, open.sh leaves the members' logs.
     with tempfile.TemporaryDirectory(dir=tmp_path) as folder:
         subprocess.run(["tar", "--no-same-owner", "-xf", SAMPLES / archive, "-C", folder], check=True)
+        # These scripts compare the hash of the restored history.
+        for script in pathlib.Path(folder).glob("*.sh"):
+            script.write_text(script.read_text().replace(" backup restore ", " backup restore --bump-revision=0 "))
         subprocess.run([*ISOLATED, "sh", "-c", 'ip link set lo up && ./open.sh "$0"', BUILD.resolve()],
                        cwd=folder, env=os.environ | {"TMPDIR": folder, "KEEP": "1", "ETCDCTL_DIAL_TIMEOUT": "60s"}, check=True, timeout=300)
         logs = list(pathlib.Path(folder).glob("tmp.*/*.log"))

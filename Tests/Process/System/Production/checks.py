@@ -62,7 +62,7 @@ def check_data(site, revision):
 
 def check_backup(site, revision, expected_hash):
     site.run([OFFICE], f"""rm -f restored.db; apusctl backup check
-                           {WITH_KEY} apusutl backup restore {BACKUP} --to-revision {revision} --output restored.db
+                           {WITH_KEY} apusutl backup restore {BACKUP} --to-revision {revision} --bump-revision 0 --output restored.db
                            ! apusutl backup restore {BACKUP} --to-revision {revision} --output without-key.db""", "encrypted")
     assert site.json("apusutl hashkv restored.db")["hash"] == expected_hash
     histories = site.json(f"{WITH_KEY} apusutl backup list {BACKUP}")["histories"]

@@ -219,6 +219,7 @@ def force_a_new_cluster(site):
     site.paste(*steps("disaster-recovery#save-a-snapshot-without-a-login"), *steps("disaster-recovery#force-a-new-cluster"),
                n1=survivor, each=[name for name in site.members if name != survivor])
     site.voters, site.learners = [survivor], {}
+    site.ledger.compacted = int(site.ask("apusctl get any-key --print-revision-only", survivor))
     site.timelines += 1
     complete(site)
 

@@ -310,9 +310,9 @@ def test_check_names_the_first_bad_byte(stopped, tmp_path):
     assert done.returncode == 1 and f"at offset {named}" in done.stderr
     assert done.stdout.splitlines()[-1].endswith('put:<key:"more/6" value_size:1 >')
     # What it says can be saved is saved by what it says.
-    assert "can be saved" in out
+    assert "can be saved" in out and "--accept-loss" in out
     file = tmp_path / "saved.db"
-    ours("snapshot", "save", file, "--data-dir", data)
+    ours("snapshot", "save", file, "--data-dir", data, "--accept-loss")
     with restored(APUSUTL, file, "apus") as cluster:
         assert held(cluster)["hash"][0] == told["hash"][0]
 
