@@ -16,7 +16,7 @@ import Testing
 
   @Test(arguments: ["NotImplemented", "InvalidArgument"])
   func aCompletionIsRepeatedWithoutAConditionThatIsRefused(code: String) throws {
-    let server = ScriptedS3(.failure(400, code), .ok(), .ok())
+    let server = ScriptedS3(.failure(400, code), .ok("<CompleteMultipartUploadResult/>"), .ok())
     let target = try server.target()
     #expect(try target.client.create(completion)?.status == 200)
     try target.store([1], as: "b")
