@@ -70,7 +70,7 @@ import Testing
       # region = commented
       REGION=eu-west-1 # Ireland
       s3 =
-        endpoint_url = http://nested.test
+        region = nested
       aws_access_key_id = overridden
       """
     let keys = "[prod]\r\n  aws_access_key_id = ID\r\n  aws_secret_access_key = \"a#b=c\"\r\n"
@@ -84,6 +84,34 @@ import Testing
     #expect([found.keyID, found.secret] == ["ID", "a#b=c"])
     let variables = ["AWS_ACCESS_KEY_ID": "VARIABLE\n", "AWS_SECRET_ACCESS_KEY": "s"]
     #expect(try source(environment.merging(variables) { $1 }).current().keyID == "VARIABLE")
+  }
+
+  @Test func anEndpointThatWouldBeIgnoredIsRefused() throws {
+    func section(_ service: String) -> String {
+      "services = own\n[services own]\n\(service) =\n  endpoint_url = http://own.test\n"
+    }
+    let (nested, identity) = (
+      "s3 =\n  endpoint_url = http://own.test\n", "web_identity_token_file = t\n"
+    )
+    var count = 0
+    func address(_ profile: String, _ variables: [String: String] = [:]) throws -> String {
+      count += 1
+      let file = try scratch.file("config\(count)", ("[default]\n" + profile).utf8)
+      return try url("b", .auto, variables.merging(["AWS_CONFIG_FILE": file]) { $1 })
+    }
+    for (profile, variable) in [
+      (section("s3"), "AWS_ENDPOINT_URL_S3"), (nested, "AWS_ENDPOINT_URL_S3"),
+      ("endpoint_url = http://all.test\n" + section("s3"), "AWS_ENDPOINT_URL_S3"),
+      ("services = missing\n", "AWS_ENDPOINT_URL_S3"),
+      (identity + section("sts"), "AWS_ENDPOINT_URL_STS"),
+    ] {
+      #expect(targetError { try address(profile) }?.description.contains(variable) == true)
+      _ = try address(profile, [variable: "http://own.test"])
+    }
+    for profile in [section("dynamodb"), section("sts"), "[profile other]\n" + section("s3")] {
+      #expect(try address(profile) == "https://b.s3.us-east-1.amazonaws.com/f")
+    }
+    #expect(try address("endpoint_url = http://all.test\n" + nested) == "http://all.test/b/f")
   }
 
   @Test func namesWhatIsWrongWithCredentials() throws {

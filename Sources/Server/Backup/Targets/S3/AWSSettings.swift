@@ -7,6 +7,10 @@ struct AWSSettings {
   /// The configuration file and the credentials file, as far as their places are known.
   private(set) var paths: [String] = []
   private(set) var profile: [String: String] = [:]
+  /// The services that have an `endpoint_url` below their key, in the profile and in each section
+  /// `[services NAME]`.
+  private var nestedEndpoints: Set<String> = []
+  private var sectionEndpoints: [String: Set<String>] = [:]
   private let environment: [String: String]
 
   init(environment: [String: String]) throws(TargetError) {
@@ -19,6 +23,31 @@ struct AWSSettings {
 
   /// The first of these variables that is set.
   func variable(_ names: String...) -> String? { names.lazy.compactMap { environment[$0] }.first }
+
+  /// The endpoint of a service, such as `s3`, or nil for Amazon's. The order is that of
+  /// https://docs.aws.amazon.com/sdkref/latest/guide/feature-ss-endpoints.html.
+  ///
+  /// - Parameter isUsed: whether requests will go to the service.
+  /// - Throws: if the profile names the endpoint in a way that is not supported, because the requests
+  ///   would then go to another server.
+  func endpoint(of service: String, isUsed: Bool = true) throws(TargetError) -> String? {
+    let name = "AWS_ENDPOINT_URL_" + service.uppercased()
+    if let endpoint = variable(name, "AWS_ENDPOINT_URL") { return endpoint }
+    let endpoint = profile["endpoint_url"]
+    let place: String
+    if let section = profile["services"], sectionEndpoints[section]?.contains(service) != false {
+      place = "the section \("services \(section)".goQuoted)"
+    } else if endpoint == nil, nestedEndpoints.contains(service) {
+      place = "the lines below \"\(service) =\""
+    } else {
+      return endpoint
+    }
+    guard isUsed else { return endpoint }
+    throw TargetError(
+      .invalid,
+      "profile \(profileName.goQuoted) takes the \(service.uppercased()) endpoint from \(place), "
+        + "which is not supported. Set \(name) to that endpoint")
+  }
 
   private mutating func read(variable name: String, orFile file: String) throws(TargetError) {
     guard let path = variable(name) ?? variable("HOME").map({ "\($0)/.aws/\(file)" }) else {
@@ -36,19 +65,28 @@ struct AWSSettings {
 
   private mutating func read(_ lines: [Substring]) {
     var isSelected = false
-    // The indentation of a key without a value, such as `s3 =`. Deeper lines belong to that key.
-    var groupIndent: Int?
+    var services: String?
+    // A key without a value, such as `s3 =`. Deeper lines belong to that key.
+    var group: (key: String, indent: Int)?
     for line in lines {
       let (text, indent) = (line.withoutOuterBlanks, line.prefix(while: \.isWhitespace).count)
       if text.hasPrefix("[") {
         let words = text.dropFirst().prefix { $0 != "]" }.split(whereSeparator: \.isWhitespace)
-        let name = words.dropFirst(words.count > 1 && words[0] == "profile" ? 1 : 0)
-        (isSelected, groupIndent) = (name.joined(separator: " ").unquoted == profileName, nil)
-      } else if isSelected, let (key, rest) = text.cut(at: "="), key.isAlphanumeric(or: "_") {
-        if let groupIndent, indent > groupIndent { continue }
+        let kind = words.count > 1 && ["profile", "services"].contains(words[0]) ? words[0] : nil
+        let name = words.dropFirst(kind == nil ? 0 : 1).joined(separator: " ").unquoted
+        services = kind == "services" ? name : nil
+        (isSelected, group) = (services == nil && name == profileName, nil)
+        if let services { sectionEndpoints[services] = sectionEndpoints[services] ?? [] }
+      } else if let (key, rest) = text.cut(at: "="), key.isAlphanumeric(or: "_") {
+        if let group, indent > group.indent {
+          guard key.lowercased() == "endpoint_url" else { continue }
+          if let services { sectionEndpoints[services]?.insert(group.key) }
+          if isSelected { nestedEndpoints.insert(group.key) }
+          continue
+        }
         let value = Self.withoutComment(rest).unquoted
-        groupIndent = value.isEmpty ? indent : nil
-        if !value.isEmpty { profile[key.lowercased()] = value }
+        group = value.isEmpty ? (key.lowercased(), indent) : nil
+        if isSelected, !value.isEmpty { profile[key.lowercased()] = value }
       }
     }
   }

@@ -49,9 +49,7 @@ struct S3Location: CustomStringConvertible {
       }
     }
 
-    let endpoint = setting(
-      options.s3Endpoint, settings.variable("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"),
-      "endpoint_url")
+    let endpoint = options.s3Endpoint.isEmpty ? try settings.endpoint(of: "s3") : options.s3Endpoint
     var address = ServiceAddress(service: "s3", region: region)
     if let endpoint { address = try ServiceAddress(endpoint, service: "S3") }
     // A wildcard certificate does not cover a name with dots.
@@ -64,8 +62,10 @@ struct S3Location: CustomStringConvertible {
     }
     self.address = address
 
-    let tokenEndpoint = settings.variable("AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL")
-    if let tokenEndpoint = tokenEndpoint ?? settings.profile["endpoint_url"] {
+    let tokenFile =
+      settings.variable("AWS_WEB_IDENTITY_TOKEN_FILE")
+      ?? settings.profile["web_identity_token_file"]
+    if let tokenEndpoint = try settings.endpoint(of: "sts", isUsed: tokenFile != nil) {
       tokenService = try ServiceAddress(tokenEndpoint, service: "STS")
     } else {
       tokenService = ServiceAddress(service: "sts", region: region)
