@@ -11,7 +11,8 @@ public struct AuditConfiguration: Sendable {
     FlagSpec(
       "audit-log", .path,
       "File to which the member appends one JSON line for each call that it receives. It rotates "
-        + "as --log-rotation-config-json says."),
+        + "as --log-rotation-config-json says. Without a limit there, old files are deleted once they "
+        + "take more space than is free."),
     FlagSpec(
       "audit-level", .choice(AuditLevel.allCases.map(\.rawValue)), default: "writes",
       "Calls in the audit log: 'admin' for logins and administration, 'writes' for all changes "

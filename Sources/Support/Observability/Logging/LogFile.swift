@@ -14,6 +14,7 @@ public final class LogFile: @unchecked Sendable {
   /// False for a pipe or a device, whose place no file may take.
   private let isRegular: Bool
   private let rotation: LogRotation?
+  private let spaceLimit: LogSpaceLimit?
   /// Negative while there is nothing to write to.
   private var descriptor: Int32 = -1
   private var bytes = 0
@@ -23,12 +24,15 @@ public final class LogFile: @unchecked Sendable {
   private let compressor: ThreadExecutor?
 
   /// - Throws: ``LogSinkError`` if the file cannot be opened for appending.
-  init(path: String, mode: mode_t, rotation: LogRotation?) throws(LogSinkError) {
+  init(path: String, mode: mode_t, rotation: LogRotation?, spaceLimit: LogSpaceLimit? = nil)
+    throws(LogSinkError)
+  {
     do { isRegular = try FileStatus(path)?.kind ?? .regular == .regular } catch {
       throw LogSinkError(description: "couldn't open sink \(path.goQuoted): \(error)")
     }
     self.path = path
     self.mode = mode
+    self.spaceLimit = spaceLimit
     self.rotation = isRegular ? rotation : nil
     compressor = rotation?.compresses == true ? try? ThreadExecutor(name: "apus-log-gzip") : nil
     if let error = reopen(), !lacksReader(error) {
@@ -110,7 +114,8 @@ public final class LogFile: @unchecked Sendable {
       try? FileSystem.rename(backup, to: path, replacing: true)
       return
     }
-    let housekeeping = LogHousekeeping(names: names, rotation: rotation, now: time.seconds)
+    let housekeeping = LogHousekeeping(
+      names: names, rotation: rotation, spaceLimit: spaceLimit, now: time.seconds)
     if let compressor {
       compressor.execute { housekeeping.run() }
     } else {
@@ -162,6 +167,7 @@ struct LogFileNames: Sendable {
 private struct LogHousekeeping: Sendable {
   let names: LogFileNames
   let rotation: LogRotation
+  let spaceLimit: LogSpaceLimit?
   /// Unix seconds.
   let now: Int64
 
@@ -179,6 +185,7 @@ private struct LogHousekeeping: Sendable {
         compress(path)
       }
     }
+    spaceLimit?.enforce(on: list().map { names.folder + $0 })
   }
 
   /// Names, newest first: they sort by time.

@@ -35,9 +35,9 @@ public enum LogOutput: Sendable {
     return outputs
   }
 
-  static func open(path: String, mode: mode_t, rotation: LogRotation?) throws(LogSinkError)
-    -> LogOutput
-  {
+  static func open(
+    path: String, mode: mode_t, rotation: LogRotation?, spaceLimit: LogSpaceLimit? = nil
+  ) throws(LogSinkError) -> LogOutput {
     // `/dev/stdout` cannot be opened if it is a socket, as under systemd, or another user's pipe.
     if let named = try? FileStatus(path), named.kind != .regular {
       for standard in [STDOUT_FILENO, STDERR_FILENO]
@@ -45,7 +45,7 @@ public enum LogOutput: Sendable {
         return .descriptor(standard)
       }
     }
-    return .file(try LogFile(path: path, mode: mode, rotation: rotation))
+    return .file(try LogFile(path: path, mode: mode, rotation: rotation, spaceLimit: spaceLimit))
   }
 
   /// Writes the whole line, and waits for that as long as it takes; false if the output is broken or full.

@@ -13,6 +13,7 @@ import pytest
 from kit import BUILD, Cluster, open_channel, until
 from kit.certificates import Authority
 from kit.client import Client
+from kit.disks import mounted
 from kit.users import enable, jwt_flag, login, post
 from kit.websocket_client import WebSocket
 
@@ -152,6 +153,21 @@ def test_the_file_is_private_and_rotates(api, tmp_path):
         write_long_lines(api, cluster.members[0], 6)
         until(lambda: sorted(len(lines(file)) for file in tmp_path.iterdir()) == [2, 4], despite=FileNotFoundError)
     assert {file.stat().st_mode & 0o777 for file in tmp_path.iterdir()} == {0o600}
+
+
+@pytest.mark.parametrize("limit", ["", ', "maxbackups": 100'])
+def test_old_files_go_before_they_fill_the_disk_unless_a_limit_is_set(api, tmp_path, limit):
+    with (mounted(tmp_path / "disk", "mount", "-t", "tmpfs", "-o", "size=10m", "tmpfs") as disk,
+          audited(disk, f'--log-rotation-config-json={{"maxsize": 1{limit}}}') as cluster):
+        (member,) = cluster.members
+        for _ in range(8):
+            write_long_lines(api, member, 4)
+        post(member, "kv/put", key=b"last")
+        line(member, keys=keys("put", "last"))
+        deleted = member.log_text().count("deleted the oldest file of the audit log")
+        old = [file for file in disk.iterdir() if file != member.audit]
+        assert member.metric(LOST) == 0 and len(old) + deleted == 7
+        assert (len(old) == 7) if limit else (4 <= len(old) <= 5)
 
 
 def test_a_hung_output_delays_no_call_and_the_loss_is_counted(api, tmp_path):
