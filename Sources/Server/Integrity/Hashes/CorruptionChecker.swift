@@ -13,13 +13,15 @@ package protocol CorruptionHost: IntegrityHost {
   var compactionHashes: [KeyValueHash] { get }
   /// See ``StoreStatus/dispute``.
   var dispute: Dispute? { get }
+  /// The members for which the CORRUPT alarm is raised.
+  var alarmed: [MemberID] { get }
   /// Proposes the CORRUPT alarm, unless it is raised for this member already.
   func raiseAlarm(for suspect: MemberID)
 }
 
 /// etcd's checks for members whose data is not the cluster's. The leader runs them periodically if
-/// they are enabled, and every member runs one after a ``Dispute``. Unlike a ``HashExchange``, they
-/// use a request that every member of a mixed cluster answers.
+/// they are enabled, and every member runs one after a ``Dispute`` or a disarmed alarm. Unlike a
+/// ``HashExchange``, they use a request that every member of a mixed cluster answers.
 package actor CorruptionChecker: ProtocolActor {
   /// How often a member that is a little behind is asked, a heartbeat interval apart.
   private static let triesMax = 20
@@ -31,6 +33,8 @@ package actor CorruptionChecker: ProtocolActor {
   private let kin: any KinSource
   /// Compactions up to here were found equal on all members.
   private var comparedThrough: Int64 = 0
+  /// The members for which an alarm has been raised since all alarms were last seen disarmed.
+  private var accused: Set<MemberID> = []
 
   package init(host: any CorruptionHost, kin: any KinSource, runtime: any ProtocolRuntime) {
     self.runtime = runtime
@@ -83,9 +87,11 @@ package actor CorruptionChecker: ProtocolActor {
     return nil
   }
 
-  /// Logs each dispute, and repeats the comparison until it has found all voters equal.
+  /// Logs each dispute, and repeats the comparison until it has found all voters equal. It does the
+  /// same when the alarm is disarmed, which therefore returns while the keys differ.
   private func settleDisputes() async throws {
     var (logged, isOpen, due) = (Dispute?.none, false, Instant.zero)
+    var disarmed: Set<MemberID> = []
     while true {
       try await runtime.sleep(for: host.configuration.electionTimeout)
       if let dispute = host.dispute, dispute != logged {
@@ -95,18 +101,25 @@ package actor CorruptionChecker: ProtocolActor {
           "releases of etcd apply this entry differently, so the members will be compared",
           ("index", dispute.index), ("request", dispute.cause.rawValue))
       }
-      guard isOpen, let logged, runtime.now >= due, host.raft.leader != 0 else { continue }
+      let alarmed = host.alarmed
+      accused.formUnion(alarmed)
+      if alarmed.isEmpty, !accused.isEmpty {
+        (disarmed, accused, isOpen, due) = (accused, [], true, .zero)
+      }
+      guard isOpen, runtime.now >= due, host.raft.leader != 0 else { continue }
       let began = runtime.now
-      isOpen = try await !settle(logged)
+      isOpen = try await !settle(logged, disarmed: disarmed)
       due = runtime.now + max(pauseMin, (runtime.now - began) * Self.pauseFactor)
-      if !isOpen { host.metrics.disputedIndex.set(0) }
+      guard !isOpen else { continue }
+      disarmed = []
+      host.metrics.disputedIndex.set(0)
     }
   }
 
   private var pauseMin: Duration { host.configuration.electionTimeout * 5 }
 
   /// Returns whether all voters have this member's keys.
-  private func settle(_ dispute: Dispute) async throws -> Bool {
+  private func settle(_ dispute: Dispute?, disarmed: Set<MemberID>) async throws -> Bool {
     let (own, voters) = (host.owner.nodeID, host.store.membership.confState.voters)
     let others = voters.filter { $0 != own }
     guard !others.isEmpty else { return true }
@@ -122,18 +135,22 @@ package actor CorruptionChecker: ProtocolActor {
         "this member's keys differ from those of other voters; see "
           + "docs/operate/corruption.md#compare-the-members", ("member-ids", differing.map(\.hex)),
         revision)
-      // The alarm names no member, because the majority may have applied a forbidden request. A
+      // A new alarm names no member, because the majority may have applied a forbidden request. A
       // learner raises none, because it must not stop the cluster.
       if voters.contains(own),
         differing.contains(where: host.store.membership.confState.voters.contains)
       {
-        host.raiseAlarm(for: 0)
+        let isInMajority = comparable.count - unequal.count + 1 > voters.count / 2
+        host.raiseAlarm(
+          for: (isInMajority ? differing : [own]).first(where: disarmed.contains) ?? 0)
       }
       return false
     }
     guard unequal.isEmpty, comparable.count == others.count else { return false }
-    let advice = dispute.concernsUsers ? "; run \"apusctl doctor\" to compare users and roles" : ""
-    log.info("the voters have this member's keys\(advice)", ("index", dispute.index), revision)
+    let advice =
+      dispute?.concernsUsers == true ? "; run \"apusctl doctor\" to compare users and roles" : ""
+    log.info(
+      "the voters have this member's keys\(advice)", ("index", dispute?.index ?? 0), revision)
     return true
   }
 
@@ -201,6 +218,7 @@ package actor CorruptionChecker: ProtocolActor {
     for suspect in suspects where !host.store.membership.removed.contains(suspect) {
       log.error(
         "found data inconsistency with peers", ("member-id", suspect.hex), ("revision", revision))
+      accused.insert(suspect)
       host.raiseAlarm(for: suspect)
     }
   }

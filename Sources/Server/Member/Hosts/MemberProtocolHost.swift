@@ -112,10 +112,12 @@ extension MemberProtocolHost: PeerGuardHost {
 extension MemberProtocolHost: CorruptionHost {
   var compactionHashes: [KeyValueHash] { keyValueStore.status.compactionHashes }
   var dispute: Dispute? { keyValueStore.status.dispute }
+  var alarmed: [MemberID] {
+    keyValueStore.status.alarms.filter { $0.kind == .corrupt }.map(\.member)
+  }
 
   func raiseAlarm(for suspect: MemberID) {
-    let alarms = keyValueStore.status.alarms
-    guard !alarms.contains(where: { $0.kind == .corrupt && $0.member == suspect }) else { return }
+    guard !alarmed.contains(suspect) else { return }
     var request = ProtobufWriter()
     request.field(1, UInt64(Etcdserverpb_AlarmRequest.AlarmAction.activate.rawValue))
     request.field(2, suspect)

@@ -2,11 +2,13 @@
 
 import json
 import re
+import time
 
 import pytest
 from kit import Cluster, until
 from kit.damaged_members import stand_in
 from kit.store_files import damage
+from kit.users import post
 
 CORRUPT = "etcdserver: corrupt cluster"
 
@@ -67,6 +69,24 @@ def test_the_periodic_check_finds_it(victim):
         assert any(writes_after_disarming(cluster, damaged_id) for _ in range(5))
         # It is still there, so it is found again.
         assert wait_alarm(cluster) == [damaged_id]
+
+
+def test_a_disarmed_alarm_returns_until_the_keys_are_equal():
+    """No periodic check runs here that could raise it again."""
+    with Cluster(flags=["--heartbeat-interval=50", "--election-timeout=500", "--repair-attempts=0", "--hash-check-interval=0"]) as cluster:
+        fill(cluster)
+        damaged, other = cluster.followers()
+        damaged_id = member_id(damaged)
+        restart_damaged(cluster, damaged)
+        damaged.wait_ready()
+        post(other, "maintenance/alarm", action="ACTIVATE", alarm="CORRUPT", memberID=damaged_id)
+        time.sleep(2)  # Members look at the alarms once per election timeout.
+        cluster.ctl("alarm", "disarm", check=True)
+        assert wait_alarm(cluster) == [damaged_id]
+        cluster.remove(damaged.name, endpoints=[other.endpoint])
+        cluster.ctl("alarm", "disarm", check=True)
+        other.wait_log("the voters have this member's keys", 60)
+        cluster.ctl("put", "k", "v", check=True)
 
 
 @pytest.mark.parametrize("last_answer", [(400, "future revision"), (200, {"hash": 1, "compact_revision": -1})],
