@@ -19,6 +19,8 @@ public struct Applicant: Sendable {
 
   public private(set) var ticket: Ticket
   public private(set) var obstacle: Obstacle
+  /// What the backup target has against a founding. It never keeps a process from joining.
+  public var backupObstacle: Obstacle?
   private let settings: AutopilotSettings
   private var generator: SeededGenerator
   /// Members that are not in the flags: from the latest member lists, and from Raft requests.
@@ -44,7 +46,7 @@ public struct Applicant: Sendable {
       ApplicantReport(
         address: settings.address, id: ticket.id, isLeaving: settings.isLeaving,
         founders: settings.founders, clusterToken: settings.clusterToken,
-        refusesToFound: refusesToFound, cluster: chosenCluster))
+        refusesToFound: refusesToFound || backupObstacle == .backupHistory, cluster: chosenCluster))
   }
 
   /// A running member has sent a Raft request, so it has a member with this process's URL.
@@ -86,6 +88,7 @@ public struct Applicant: Sendable {
   private mutating func decideFounding(_ responses: [String: Report], _ now: Instant) -> Decision {
     let founders = settings.founders
     guard !refusesToFound, founders.contains(settings.address) else { return .wait(.cluster) }
+    if let backupObstacle { return .wait(backupObstacle) }
     let reports = founders.filter { $0 != settings.address }.compactMap { founder in
       founder.peerURLs.lazy.compactMap { responses[$0]?.applicant }.first
     }
@@ -131,6 +134,8 @@ public struct Applicant: Sendable {
       if leader?.view.predecessors(of: settings.address).isEmpty == true { return .wait(.left) }
     } else if let decision = takePlace(in: members.map(\.view), leader?.view, responses) {
       return decision
+    } else if leader?.view.bars(settings.address) == true {
+      return .wait(.removed)
     }
     guard let leader, let pilot = leader.pilot, pilot.isAutomatic else {
       return .wait(leader != nil || hasForeignLeader(members) ? .manualLeader : .quorum)
@@ -141,7 +146,9 @@ public struct Applicant: Sendable {
       chooseID(asksForVote: former.isMeantToVote)
     }
     chosenCluster = leader.view.cluster
-    return .wait(pilot.refusals[settings.address.name] ?? .admission)
+    // Refusals go by name, so `removed` is meant for a namesake.
+    let refusal = pilot.refusals[settings.address.name] ?? .admission
+    return .wait(refusal == .removed ? .admission : refusal)
   }
 
   /// Nil unless the cluster has a member that this process may become.

@@ -72,6 +72,8 @@ public struct Autopilot: Sendable {
       guard settings.isAutomatic, known != nil || applicants.count < Self.requestsMax else {
         return
       }
+      // A removed host that still runs must not displace the request of its successor.
+      if let known, known.report.address != report.address, report.cluster == nil { return }
       applicants[report.address.name] = (report, known?.since ?? now, now)
     case .member(let report):
       if report.pilot?.isLeaving == true || report.pilot?.canLead == false

@@ -43,7 +43,7 @@ public struct ClusterView: Codable, Equatable, Sendable {
   /// Ascending by ID.
   public var members: [Member]
   public var removed: [MemberID] = []
-  /// The names of the members that an operator has removed.
+  /// See ``Membership/barredNames``.
   public var barredNames: [String] = []
 
   init(cluster: ClusterID, members: [Member]) {
@@ -62,6 +62,11 @@ public struct ClusterView: Codable, Equatable, Sendable {
   public var everAdded: Set<MemberID> { Set(members.map(\.id) + removed) }
 
   var voters: [Member] { members.filter { !$0.isLearner } }
+
+  /// Whether an operator has removed a member of this name, and has not added this one since.
+  func bars(_ address: MemberAddress) -> Bool {
+    Membership.bars(for: address.name, at: address.peerURLs).contains(where: barredNames.contains)
+  }
 
   /// The members that cannot stay if a member with this address is added.
   func predecessors(of address: MemberAddress) -> [Member] {

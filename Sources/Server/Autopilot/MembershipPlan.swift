@@ -118,7 +118,7 @@ struct MembershipPlan {
       {
         return nil
       }
-      if view.barredNames.contains(address.name) { return .wait(.removed) }
+      if view.bars(address) { return .wait(.removed) }
     }
     guard isAllowed(address) else { return .wait(request.isOverdue ? .notAllowed : .admission) }
     applicantURLs += address.peerURLs

@@ -3,6 +3,8 @@ public enum Obstacle: String, Codable, CaseIterable, Sendable {
   case founders
   case foundersDiffer = "founders_differ"
   case cluster
+  case backupHistory = "backup_history"
+  case backupTarget = "backup_target"
   case quorum
   case twoClusters = "two_clusters"
   case manualLeader = "manual_leader"
@@ -38,6 +40,14 @@ public enum Obstacle: String, Codable, CaseIterable, Sendable {
       "a cluster has existed before, or --initial-cluster-state says so, and none of its members "
         + "responds. Start a member that has data. If all data is lost, restore a backup "
         + "into a new data directory for one member; the waiting members then join it"
+    case .backupHistory:
+      "the target of --backup-to holds this cluster's history, so an empty cluster is not founded in "
+        + "its place. Start the members that have data, or else restore the backup "
+        + "(docs/operate/point-in-time-restore.md). To begin without that data, give all members a "
+        + "new --initial-cluster-token"
+    case .backupTarget:
+      "no cluster is founded until the target of --backup-to can be listed, because it may hold "
+        + "this cluster's data. Make it reachable, or found a new cluster without --backup-to"
     case .quorum:
       "the cluster has no leader, so its membership cannot change. Start the members that still "
         + "have data. If a majority has lost its data for good, start the most recent survivor "

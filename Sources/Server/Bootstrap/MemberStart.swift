@@ -1,5 +1,5 @@
 package import ApusAutopilot
-import ApusBase
+package import ApusBase
 package import ApusConfiguration
 import ApusDataDirectory
 import ApusIntegrity
@@ -14,6 +14,13 @@ package actor MemberStart: ProtocolActor {
     case join(ExistingCluster)
   }
 
+  /// What the backup target has against a new cluster with these peer URLs, and with this ID unless
+  /// that is random. It does not block, and returns ``Obstacle/founders`` while it begins to find out.
+  package typealias BackupCheck = @Sendable (ClusterID?, _ peerURLs: [String]) -> Obstacle?
+
+  /// The process has the files of a member that an operator has removed, and must end.
+  package struct Removed: Error {}
+
   /// As long as etcd waits for the other founders (`BootstrapTimeoutEffective`).
   private static let foundersTimeout: Duration = .seconds(1)
 
@@ -21,22 +28,24 @@ package actor MemberStart: ProtocolActor {
   private let configuration: MemberConfiguration
   private let settings: AutopilotSettings
   private let disk: any BootstrapHost
+  private let backup: BackupCheck?
   /// Set while a process with `--membership=auto` waits for its admission.
   package private(set) var application: AutomaticStart?
 
   package init(
     _ configuration: MemberConfiguration, _ settings: AutopilotSettings, disk: any BootstrapHost,
-    runtime: any ProtocolRuntime
+    backup: BackupCheck? = nil, runtime: any ProtocolRuntime
   ) {
     self.runtime = runtime
     self.configuration = configuration
     self.settings = settings
     self.disk = disk
+    self.backup = backup
   }
 
   /// - Parameter observed: what the member found out just before it restarted itself.
   /// - Returns: nil if the directory has changed meanwhile, so that the process must begin again.
-  /// - Throws: the reason why the member cannot start.
+  /// - Throws: ``Removed``, or the reason why the member cannot start.
   package func run(observed: RejoinCause?, display: any ApplicantDisplay) async throws -> Plan? {
     if try disk.isContradicted, !configuration.forceNewCluster,
       try await Kinship(disk.readCopy(), configuration)
@@ -66,11 +75,21 @@ package actor MemberStart: ProtocolActor {
     let founders = try await InitialClusterSource(configuration: configuration, log: log)
       .newCluster(runtime)
     let urls = founders.members.filter { $0.id != founders.localID }.flatMap(\.peerURLs)
-    let peers = try await runtime.survey(urls.map(\.description), timeout: Self.foundersTimeout)
-    if peers.contains(where: { $0.hasSeenRun(of: founders.localID) }) {
-      throw StorageError(RejoinCause.earlierRun(of: founders.localID).reason)
+    while true {
+      let obstacle = backup?(
+        founders.clusterID, founders.members.flatMap(\.peerURLs).map(\.description))
+      let peers = try await runtime.survey(urls.map(\.description), timeout: Self.foundersTimeout)
+      if peers.contains(where: { $0.hasSeenRun(of: founders.localID) }) {
+        throw StorageError(RejoinCause.earlierRun(of: founders.localID).reason)
+      }
+      // A late founder gets the history from the others, who may have begun the backup by now.
+      let isLate = peers.contains { peer in
+        peer.cluster == founders.clusterID && peer.members.contains { !$0.clientURLs.isEmpty }
+      }
+      guard let obstacle, !isLate else { return founders }
+      if obstacle == .backupHistory { throw StorageError(obstacle.explanation) }
+      try await runtime.sleep(for: settings.pollInterval)
     }
-    return founders
   }
 
   /// Exchanges reports with the other members in rounds, until the process may found or join.
@@ -78,7 +97,8 @@ package actor MemberStart: ProtocolActor {
   {
     application = try AutomaticStart(
       settings: settings, observed: observed, isForced: configuration.forceNewCluster,
-      mayRepair: configuration.repairAttemptsPerHour > 0, host: disk, seed: runtime.random())
+      mayRepair: configuration.repairAttemptsPerHour > 0, host: disk, backup: backup,
+      seed: runtime.random())
     let (cause, timeout) = (application?.cause, settings.pollTimeout)
     if application != nil { try display.open(for: self, because: cause) }
     while let urls = application?.beginRound(now: runtime.now), let request = application?.report {
@@ -90,6 +110,7 @@ package actor MemberStart: ProtocolActor {
       let peers = try await runtime.survey(members, timeout: timeout)
       switch try application?.endRound(responses: responses, peers: peers, now: runtime.now) {
       case .examineAgain, nil: return nil
+      case .removed: throw Removed()
       case .wait(let obstacle): display.show(obstacle, silent: urls.filter { responses[$0] == nil })
       case .admitted(let admission):
         display.show(nil, silent: [])

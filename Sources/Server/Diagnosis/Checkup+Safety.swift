@@ -96,6 +96,13 @@ extension Checkup {
         "mount its volume or put the files back, and run apusctl backup check; if they are gone for "
           + "good, run apusctl backup accept-loss")
     }
+    let local = enabled.filter { $0.metrics?.isSet("apus_backup_on_data_disk") == true }
+    if !local.isEmpty {
+      outcome.warn(
+        "the backup is on the same disk as the data of \(local.labels), and would be lost with it",
+        "copy the files in the folder of --backup-to to a volume on another disk, and mount that "
+          + "volume there")
+    }
     if highest("upkeep_failed") > 0 {
       outcome.warn(
         "the last attempt to take a snapshot, delete old files or merge small files failed",

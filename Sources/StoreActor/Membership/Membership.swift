@@ -54,7 +54,7 @@ public struct Membership: Equatable, Sendable {
   /// Ids that may never come back, ascending.
   public private(set) var removed: [MemberID] = []
   public var versions = VersionState()
-  /// The names of members that an operator has removed and that must not join again by themselves.
+  /// The ``bars(for:at:)`` of members that an operator has removed, which must not join by themselves.
   /// Nil until there has been one. Raft and the keys never depend on it, so etcd may ignore it.
   public var barredNames: [String]?
   /// The removed members that a learner left behind when it was forced into a cluster of its own.
@@ -65,6 +65,12 @@ public struct Membership: Equatable, Sendable {
   public static let barringContext = Bytes(#"{"barsName":true}"#.utf8)
   /// The context of a removal that adds the member to ``abandoned``.
   public static let abandoningContext = Bytes(#"{"abandons":true}"#.utf8)
+
+  /// The name, and `NAME=URL` for each peer URL. The latter keep a removed host out when its name has
+  /// passed to another one.
+  public static func bars(for name: String, at peerURLs: [String]) -> [String] {
+    [name] + peerURLs.map { "\(name)=\($0)" }
+  }
 
   public init() {}
 
@@ -108,8 +114,8 @@ public struct Membership: Equatable, Sendable {
       }
     case .removeNode:
       guard let position = position(of: change.nodeID) else { throw .idNotFound }
-      let name = members.remove(at: position).name
-      if change.context == Self.barringContext { bar(name) }
+      let member = members.remove(at: position)
+      if change.context == Self.barringContext { bar(member) }
       if change.context == Self.abandoningContext { abandoned.append(change.nodeID) }
       removed.append(change.nodeID)
       removed.sort()
@@ -135,12 +141,15 @@ public struct Membership: Equatable, Sendable {
     guard let position = position(of: id) else { return }
     members[position].name = name
     members[position].clientURLs = clientURLs
-    barredNames?.removeAll { $0 == name }
+    let lifted = Self.bars(for: name, at: members[position].peerURLs)
+    barredNames?.removeAll(where: lifted.contains)
   }
 
-  private mutating func bar(_ name: String) {
-    guard !name.isEmpty, !members.contains(where: { $0.name == name }) else { return }
-    barredNames = Set((barredNames ?? []) + [name]).sorted()
+  private mutating func bar(_ member: MemberRecord) {
+    guard !member.name.isEmpty else { return }
+    let bars = Set(Self.bars(for: member.name, at: member.peerURLs)).subtracting(
+      members.map(\.name))
+    barredNames = bars.union(barredNames ?? []).sorted()
   }
 
   private mutating func promote(_ id: MemberID) throws(MembershipError) {

@@ -44,6 +44,22 @@ import Testing
     #expect(scene.run(seconds: 10).first == .change(.remove(c, .replaced)))
   }
 
+  @Test func aRemovedHostNeitherReplacesNorDisplacesItsNamesake() {
+    var flags = settings("a")
+    flags.verifiesPeers = true
+    var scene = Scene(flags)
+    var retired = settings("c")
+    retired.address = MemberAddress(name: "c", peerURLs: ["http://retired:2380"])
+    scene.observation.view.barredNames = ["c=http://retired:2380"]
+    scene.silent = [3]
+    scene.start(retired)
+    #expect(scene.run(seconds: 40).isEmpty)
+    #expect(scene.applicant?.obstacle == .removed)
+    scene.laterRequest = scene.applicant?.report
+    scene.start(settings("c"))
+    #expect(scene.run(seconds: 10).first == .change(.remove(c, .replaced)))
+  }
+
   @Test func withoutCertificatesARunningMemberMustListTheNewcomer() {
     var scene = Scene()
     scene.start(settings("d", listed: ["a", "b", "c", "d"]))

@@ -29,6 +29,8 @@ struct Scene {
   /// Followers that respond, but whose disks hang.
   var stalled: Set<MemberID> = []
   var applicant: Applicant?
+  /// It always arrives just after the applicant's request.
+  var laterRequest: Report?
   /// Whether the leader's requests reach the applicant.
   var isApplicantReachable = true
   /// The flags of the followers that respond to requests, by ID.
@@ -74,6 +76,7 @@ struct Scene {
       leader.received(report, now: now)
       if isApplicantReachable { reports[url] = report }
     }
+    if let laterRequest { leader.received(laterRequest, now: now) }
     let output = leader.step(observation, now: now)
     for url in output.polls { leader.responded(reports[url], at: url, now: now) }
     return output.action

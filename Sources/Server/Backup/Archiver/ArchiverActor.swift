@@ -18,7 +18,8 @@ public protocol ArchiverHost: Sendable {
 
   func report(_ event: Archiver.Event)
   func publish(_ status: Archiver.Status)
-  /// These two are called on any of the archiver's threads.
+  /// These three are called on any of the archiver's threads.
+  func foundTarget(onDataDisk: Bool)
   func wrote(bytes: Int)
   func failed(to operation: String, _ error: any Error)
 }
@@ -46,6 +47,9 @@ public actor ArchiverActor: InboxActor {
   private let target: any BackupTarget
   private let scratchDirectory: String
   private let memory: BackupMemory
+  private let origin: Origin
+  /// The history for which the target is known to have the ``origin``.
+  private nonisolated let historyWithOrigin = Mutex<HistoryID?>(nil)
   private let host: any ArchiverHost
   private let logThread: any ActorExecutor
   private let snapshotThread: any ActorExecutor
@@ -55,7 +59,7 @@ public actor ArchiverActor: InboxActor {
   /// - Parameter scratchDirectory: holds a snapshot while it is uploaded.
   public init(
     settings: Archiver.Settings, feed: ArchiveFeed, target: any BackupTarget,
-    scratchDirectory: String, memory: BackupMemory, host: any ArchiverHost
+    scratchDirectory: String, memory: BackupMemory, origin: Origin, host: any ArchiverHost
   ) throws(SystemCallError) {
     executor = try ThreadExecutor(name: "apus-backup")
     logThread = try ThreadExecutor(name: "apus-backup-log")
@@ -66,6 +70,7 @@ public actor ArchiverActor: InboxActor {
     self.scratchDirectory = scratchDirectory
     self.host = host
     self.memory = memory
+    self.origin = origin
     var remembered: [ArchivedPoint] = []
     do { remembered = try memory.load() } catch {
       host.failed(to: "recall the backup's state", error)
@@ -99,16 +104,19 @@ public actor ArchiverActor: InboxActor {
     let (target, host, inbox) = (target, host, inbox)
     switch action {
     case .survey(let survey):
-      run("list the backup", on: logThread, answer: { .surveyed($0) }) {
-        try survey.run(on: target)
+      run("list the backup", on: logThread, answer: { .surveyed($0) }) { [self] in
+        host.foundTarget(onDataDisk: try target.sharesFileSystem(with: scratchDirectory))
+        return try survey.run(on: target)
       }
     case .writeSettings(let file):
       run("record the settings", on: logThread, answer: { .settingsWritten($0 ?? false) }) {
+        try self.recordOrigin(of: file.history)
         try file.write(to: target)
         return true
       }
     case .writeSegment(let segment, let sample):
       run("archive entries", on: logThread, answer: { .segmentWritten($0 ?? false) }) {
+        try self.recordOrigin(of: segment.name.history)
         try sample?.write(to: target)
         let file = segment.withoutSecrets().encoded()
         try target.store(file, as: segment.name.path)
@@ -156,6 +164,12 @@ public actor ArchiverActor: InboxActor {
     case .pin: host.pin()
     case .report(let event): host.report(event)
     }
+  }
+
+  private nonisolated func recordOrigin(of history: HistoryID) throws(TargetError) {
+    guard historyWithOrigin.withLock({ $0 }) != history else { return }
+    try origin.record(for: history.cluster, in: target)
+    historyWithOrigin.withLock { $0 = history }
   }
 
   /// Runs blocking work, and answers with its result, or with nil if it fails.

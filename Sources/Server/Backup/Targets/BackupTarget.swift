@@ -28,6 +28,9 @@ public protocol BackupTarget: Sendable, CustomStringConvertible {
   /// Deleting an object that does not exist succeeds.
   func delete(_ name: String) throws(TargetError)
 
+  /// Whether the objects are kept on the file system of this local path.
+  func sharesFileSystem(with path: String) throws(TargetError) -> Bool
+
   /// Makes all calls in progress, and all later ones, throw ``TargetError/Kind/cancelled``.
   /// Any thread; it does not block.
   func cancel()
@@ -85,6 +88,7 @@ extension BackupTarget {
   public var keyIDs: [String] { [HistorySettings.noKey] }
   public var parallelism: Int { 1 }
   public var chargesForRequests: Bool { false }
+  public func sharesFileSystem(with path: String) throws(TargetError) -> Bool { false }
 
   /// The objects whose names begin with `prefix`, at any depth.
   public func list(prefix: String) throws(TargetError) -> [StoredObject] {

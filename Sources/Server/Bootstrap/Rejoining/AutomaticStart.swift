@@ -30,11 +30,14 @@ package struct AutomaticStart: Sendable {
     case wait(Obstacle)
     /// What the start has observed may no longer hold, so it must begin again.
     case examineAgain
+    /// An operator has removed the owner of the files.
+    case removed
     /// The directory is empty now.
     case admitted(Admission)
   }
 
   private let host: any BootstrapHost
+  private let backup: MemberStart.BackupCheck?
   private let settings: AutopilotSettings
   private let former: (copy: DataCopy, cause: RejoinCause)?
   private let examined: [String]
@@ -52,7 +55,7 @@ package struct AutomaticStart: Sendable {
   /// - Throws: ``StorageError`` if only an operator can help.
   init?(
     settings: AutopilotSettings, observed: RejoinCause?, isForced: Bool, mayRepair: Bool,
-    host: any BootstrapHost, seed: UInt64
+    host: any BootstrapHost, backup: MemberStart.BackupCheck?, seed: UInt64
   ) throws {
     let examined = try host.fingerprint
     let state = try host.examine()
@@ -75,6 +78,7 @@ package struct AutomaticStart: Sendable {
       ticket.knowsCluster = true
     }
     self.host = host
+    self.backup = settings.mayFound && !ticket.knowsCluster ? backup : nil
     self.settings = settings
     self.examined = examined
     lastSeen = examined
@@ -127,10 +131,15 @@ package struct AutomaticStart: Sendable {
       return seen == lastSeen ? .examineAgain : .wait(obstacle)
     }
     let saved = applicant.ticket
+    applicant.backupObstacle = backup?(nil, settings.listed.flatMap(\.peerURLs))
     let decision = applicant.endRound(responses: responses, now: now)
     if applicant.ticket != saved { try host.save(applicant.ticket) }
     objection = try object(to: decision, responses, peers)
     if try doubtsRemoval(now: now) { return .examineAgain }
+    let removed = responses.values.flatMap { $0.member?.view.removed ?? [] }
+    if obstacle == .removed, former?.copy.owners.contains(where: removed.contains) == true {
+      return .removed
+    }
     guard objection == nil, let admission = decision.admission else { return .wait(obstacle) }
     if let former { try host.setAside(former.copy, because: former.cause) }
     return .admitted(admission)

@@ -25,7 +25,7 @@ final class MemberBackup: Sendable {
   private let host = Mutex<MemberArchiverHost?>(nil)
   let feed = ArchiveFeed()
 
-  /// Checks the flags, but does not contact the target: a member starts while its target is away.
+  /// Checks the flags, but does not contact the target: a member restarts while it is away.
   init(_ configuration: BackupConfiguration, log: EtcdLogger) throws(TargetError) {
     var options = TargetOptions(keyFile: configuration.keyFile ?? "")
     options.s3Endpoint = configuration.s3Endpoint ?? ""
@@ -36,6 +36,11 @@ final class MemberBackup: Sendable {
     target = try openBackupTarget(configuration.url, options: options)
     self.configuration = configuration
     self.log = log.named("backup")
+  }
+
+  func foundingCheck(token: String) -> MemberStart.BackupCheck {
+    let inquiry = BackupInquiry(target, token: token, log: log)
+    return { inquiry.obstacle(toFounding: $0, at: $1) }
   }
 
   /// Must be called before the store applies an entry.
@@ -52,9 +57,12 @@ final class MemberBackup: Sendable {
     let memory = BackupMemory(
       path: Path.join(Path.directory(of: wiring.snapshotDirectory), "archived"),
       cluster: storage.cluster, target: target)
+    let origin = Origin(
+      token: wiring.configuration.initialClusterToken,
+      peerURLs: wiring.configuration.advertisePeerURLs.map(\.description))
     let archiver = try ArchiverActor(
       settings: settings, feed: feed, target: target,
-      scratchDirectory: wiring.snapshotDirectory, memory: memory, host: host)
+      scratchDirectory: wiring.snapshotDirectory, memory: memory, origin: origin, host: host)
     self.archiver.withLock { $0 = archiver }
     archiver.start()
     LoopTimer(loop: wiring.loop) { [feed] in feed.inbox.send(.tick) }

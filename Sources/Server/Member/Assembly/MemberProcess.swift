@@ -63,7 +63,7 @@ final class MemberProcess {
     }
     let loader = StorageLoader(
       configuration: configuration, log: log, dialing: security.dialing, failed: { fatal.end($0) })
-    let storage = try open(loader, security.dialing)
+    let storage = try open(loader, security.dialing, backup)
     try configuration.directory.forgetApplication()
     recordForceFlag(storage.start)
     log.info(
@@ -186,14 +186,17 @@ final class MemberProcess {
     }
   }
 
-  private func open(_ loader: StorageLoader, _ dialing: PeerDialer) throws -> MemberStorage {
+  private func open(_ loader: StorageLoader, _ dialing: PeerDialer, _ backup: MemberBackup?)
+    throws -> MemberStorage
+  {
     // A founder that registers and then cannot start would keep its place in the registry.
     if configuration.registry != nil { try requirePorts() }
     let observed = MemberProcessHost.takeCause()
     let disk = MemberDisk(loader, isWALDamaged: observed?.isDamage == true)
     let plan = try LoopRuntime.run(dialing: dialing, log: log) { [configuration, metrics] runtime in
       try await MemberStart(
-        configuration, AutopilotSettings(configuration), disk: disk, runtime: runtime
+        configuration, AutopilotSettings(configuration), disk: disk,
+        backup: backup?.foundingCheck(token: configuration.initialClusterToken), runtime: runtime
       )
       .run(
         observed: observed,

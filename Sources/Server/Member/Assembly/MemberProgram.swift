@@ -41,6 +41,13 @@ public enum MemberProgram {
       guard signal == 0 else { return end(bySignal: signal, log) }
       MemberProcessHost(configuration: configuration, log: log).rejoin(.removed)
       return 0
+    } catch is MemberStart.Removed {
+      log.warn(
+        "the member has been permanently removed from the cluster, and ends",
+        ("advice", "to let it join again, run member add and then start it"))
+      // systemd counts an exit before this as a failure, and would restart the unit.
+      ServiceManager.current?.notify("READY=1")
+      return 0
     } catch {
       if let damage = Damage(atStart: error, process.configuration) {
         FatalExit(log: log).end(damage)

@@ -137,6 +137,8 @@ final class MemberArchiverHost: ArchiverHost {
     metrics.bufferedBytes.set(status.bufferedBytes)
   }
 
+  func foundTarget(onDataDisk: Bool) { metrics.isOnDataDisk.set(onDataDisk) }
+
   func wrote(bytes: Int) { metrics.writtenBytes.increment(by: UInt64(bytes)) }
 
   func failed(to operation: String, _ error: any Error) {

@@ -8,6 +8,7 @@ public struct BackupMetrics: Sendable {
   public let lastReadBackTime: Gauge
   public let hasLostFiles: Gauge
   public let hasUpkeepFailed: Gauge
+  public let isOnDataDisk: Gauge
   public let interval: Gauge
   public let lag: Gauge
   public let lastEntryTime: Gauge
@@ -41,6 +42,9 @@ public struct BackupMetrics: Sendable {
     hasUpkeepFailed = registry.gauge(
       "apus_backup_upkeep_failed",
       "1 if the writer's last attempt to take a snapshot, delete old files or merge files failed.")
+    isOnDataDisk = registry.gauge(
+      "apus_backup_on_data_disk",
+      "1 if the target is a folder on the file system of this member's data, otherwise 0.")
     interval = registry.gauge("apus_backup_interval_seconds", "The value of --backup-interval.")
     lag = registry.gauge(
       "apus_backup_lag_seconds",

@@ -171,11 +171,14 @@ def waiting(tmp_path):
     for name in "ab":
         (tmp_path / name).mkdir()
     mount, broken = Mount(tmp_path / "a"), Mount(tmp_path / "b")
-    broken.set_away(True)
     cluster = Cluster(("apus",) * 2, flags=["--election-timeout=500", "--heartbeat-interval=50"])
     leader, holder = cluster.members
-    leader.flags, holder.flags = [f"--backup-to={mount.url}", "--backup-buffer-bytes=1048576"], [f"--backup-to={broken.url}"]
+    leader.flags = [f"--backup-to={mount.url}", "--backup-buffer-bytes=1048576"]
     with cluster:
+        broken.set_away(True)
+        holder.stop()
+        holder.flags = [f"--backup-to={broken.url}"]
+        holder.start().wait_ready()
         if cluster.leader() is not leader:
             cluster.move_leader(leader)
         wait_archived(leader, mount.url)

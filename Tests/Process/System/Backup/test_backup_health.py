@@ -10,6 +10,7 @@ import time
 from kit import APUSUTL, ROOT, Cluster, until
 from kit.backups import Mount, backup, backup_json, control, histories, revision_ranges, wait_archived
 from kit.diagnosis import doctor
+from kit.disks import mounted
 from kit.snapshots import restored
 
 
@@ -163,3 +164,17 @@ def test_a_backup_of_format_1_is_continued_only_with_its_key(tmp_path):
         control(cluster, "check")
     assert revision_ranges(url) == [[(1, 4)]] and histories(url)[0]["keyID"] != "none"
     assert backup_json("verify", url, "--key-file", key)[0]["problems"] == []
+
+
+def test_doctor_names_a_backup_on_the_disk_of_the_data(tmp_path):
+    def findings():
+        control(cluster, "check")
+        return json.dumps(doctor(cluster, "--interval=0s")[1]["backup"]["findings"])
+
+    cluster = Cluster(("apus",))
+    cluster.flags = [f"--backup-to=file://{cluster.folder}/not/mounted"]
+    with cluster:
+        assert "same disk as the data of m1" in findings()
+        with mounted(tmp_path / "disk", "mount", "-t", "tmpfs", "tmpfs") as disk:
+            restart(cluster.members[0], f"--backup-to=file://{disk}/backup")
+            assert findings() == "[]"

@@ -247,6 +247,12 @@ def test_the_history_of_a_rehearsal_is_used_only_by_name(api, tmp_path):
             shutil.move(member.data, tmp_path / away)
             if back:
                 shutil.move(tmp_path / back, member.data)
+            else:
+                # A member that has a backup does not found its cluster again.
+                store.cluster.flags, flags = [], store.cluster.flags
+                member.start().wait_ready()
+                member.stop()
+                store.cluster.flags = flags
             member.start().wait_ready()
             store.wait_until_archived(until(store.revision, 60, "connection", grpc.RpcError))
 

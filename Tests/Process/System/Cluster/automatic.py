@@ -31,6 +31,10 @@ def waits(member, reason):
     eventually(lambda: f'apus_autopilot_waiting{{reason="{reason}"}} 1' in member.metrics(), f"wait of {member.name} for {reason}")
 
 
+def ends(member):
+    assert member.process.wait(PATIENCE) == 0 and "run member add" in member.log_since_start()
+
+
 def settles(cluster, voters, learners=()):
     """Waits until exactly these members run and all of them know it. Returns their IDs by name."""
     expected = {member.name: False for member in voters} | {member.name: True for member in learners}

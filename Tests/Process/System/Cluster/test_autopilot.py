@@ -16,6 +16,7 @@ from .automatic import (
     AUTO,
     PATIENCE,
     QUICK,
+    ends,
     eventually,
     has,
     leads,
@@ -87,8 +88,8 @@ def test_silence_founds_no_cluster_and_a_lost_majority_waits_for_a_person(cluste
 
     # The flag is still in its arguments, but it must not act again when the process restarts itself.
     removed = eventually(lambda: cluster.remove("m3", endpoints=[m1.endpoint]), "removal")
-    waits(removed, "removed")
-    waits(restart(removed, "--force-new-cluster"), "removed")
+    ends(removed)
+    ends(restart(removed, "--force-new-cluster"))
     settles(cluster, [m1, m2])
 
 
@@ -137,7 +138,7 @@ def test_a_removed_member_stays_out_until_it_is_added_and_a_learner_stays_one(cl
     m1, m2, m3 = cluster.members
     cluster.remove("m3", endpoints=[m1.endpoint])
     cluster.members.append(m3)
-    waits(m3, "removed")
+    ends(m3)
     lose_disk(m3)
     for member in (m1, m2):
         restart(member)
@@ -155,6 +156,26 @@ def test_a_removed_member_stays_out_until_it_is_added_and_a_learner_stays_one(cl
     m1.initial_cluster = m4.initial_cluster
     restart(m1)
     settles(cluster, [m1, m2, m4], [m3])
+
+
+def test_a_removed_host_stays_out_when_another_has_its_name(cluster):
+    m1, m2, old = cluster.members
+    cluster.remove("m3", endpoints=[m1.endpoint])
+    ends(old)
+    new = cluster.new_member("apus", "successor")
+    new.name = "m3"
+    m1.initial_cluster = cluster.join(new).initial_cluster
+    before = settles(cluster, cluster.members)
+    restart(m1)
+    # The host reboots while its successor is away, first with its data and then without.
+    new.kill()
+    ends(old.start())
+    assert (old.data / "member" / "wal").is_dir()
+    lose_disk(old, new)
+    waits(old.start(), "removed")
+    new.start()
+    assert settles(cluster, [m1, m2, new])["m3"] != before["m3"]
+    waits(old, "removed")
 
 
 def test_two_of_five_lose_their_disks_and_get_snapshots():
@@ -224,11 +245,12 @@ def test_beside_etcd():
 
         # etcd applies a removal that bars a name like any other.
         cluster.remove("m4", endpoints=[m1.endpoint])
-        waits(m4, "removed")
+        ends(m4)
         settles(cluster, [m1, m2, m3])
 
         restart(m1, *AUTO, "--leader-priority=0")
-        waits(m4, "manual_leader")
+        lose_disk(m4)
+        waits(m4.start(), "manual_leader")
 
 
 def test_invalid_reports_change_nothing(cluster):

@@ -73,6 +73,13 @@ def test_the_values_of_chart_0_1_0_give_the_defaults(render):
     assert pod(resources)["spec"]["containers"][0]["readinessProbe"]["initialDelaySeconds"] > 30
 
 
+def test_a_new_token_replaces_that_of_the_chart(render):
+    assert variables(render({}))["ETCD_INITIAL_CLUSTER_TOKEN"] == "apus-headless.space.svc.cluster.local"
+    resources = render({"flags": {"initial-cluster-token": "second"}})
+    assert "ETCD_INITIAL_CLUSTER_TOKEN" not in variables(resources)
+    assert "--initial-cluster-token=second" in pod(resources)["spec"]["containers"][0]["args"]
+
+
 def test_an_own_issuer_replaces_only_its_ca(render):
     resources = render({"tls": {"issuer": "cert-manager", "clientIssuerRef": {"name": "company", "kind": "ClusterIssuer"}}})
     issuers = {each["spec"]["secretName"]: each["spec"]["issuerRef"]["name"] for each in resources.values() if each["kind"] == "Certificate"}

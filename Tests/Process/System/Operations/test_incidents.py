@@ -118,7 +118,7 @@ def test_the_age_of_the_backup_is_shown(tmp_path):
         until(lambda: cluster.members[0].metric("apus_backup_last_revision") == 2
               and cluster.members[0].metric("apus_backup_restorable") == 1)
         backup = doctor(cluster)[1]["backup"]
-        assert backup["state"] == "ok" and "old (revision 2); the newest full snapshot is" in backup["seen"]
+        assert all("same disk" in str(each) for each in backup["findings"]) and "old (revision 2); the newest full snapshot is" in backup["seen"]
 
 
 @pytest.mark.extended

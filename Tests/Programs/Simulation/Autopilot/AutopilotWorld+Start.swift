@@ -91,6 +91,11 @@ extension AutopilotWorld {
           process, MemberFiles(id: cluster.local, cluster: cluster.id), told: cluster.members)
       case .failure(let damage as Damage): try standBy(machine, damage)
       case .failure(is SimulatedBootstrapHost.Killed): restart(machine)
+      case .failure(is MemberStart.Removed):
+        try require(
+          oracle.mayHaveForked || oracle.barredNames.contains(machine.name), .operatorIntent,
+          "\(machine.name) ends, although no operator has removed it")
+        exit(machine, "it was removed by hand")
       case .failure(let violation as Violation): throw violation
       case .failure(let error): exit(machine, "\(error)")
       }

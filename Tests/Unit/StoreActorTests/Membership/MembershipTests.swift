@@ -39,10 +39,17 @@ import Testing
     #expect(membership.barredNames == nil)
     try membership.apply(
       ConfChange(kind: .removeNode, nodeID: 2, context: Membership.barringContext), maxLearners: 1)
-    #expect(membership.barredNames == ["m2"])
-    try membership.apply(add(4, "http://h:2"), maxLearners: 1)
+    #expect(membership.barredNames == ["m2", "m2=http://h:2"])
+    try membership.apply(add(4, "http://h:4"), maxLearners: 1)
     membership.publish(id: 4, name: "m2", clientURLs: [])
+    #expect(membership.barredNames == ["m2=http://h:2"])
+    try membership.apply(add(5, "http://h:2"), maxLearners: 1)
+    membership.publish(id: 5, name: "m2", clientURLs: [])
     #expect(membership.barredNames == [])
+    // Its namesake stays, and may lose its disk.
+    try membership.apply(
+      ConfChange(kind: .removeNode, nodeID: 4, context: Membership.barringContext), maxLearners: 1)
+    #expect(membership.barredNames == ["m2=http://h:4"])
   }
 
   @Test func refusesWhatEveryMemberRefuses() throws {

@@ -47,7 +47,8 @@ in `helm template`, lookup finds nothing.
 
 {{- /* A cluster that never became ready may have been installed with the wrong domain. */ -}}
 {{- define "apus.checkDomain" -}}
-{{- if and .wasRunning .old.status.readyReplicas (ne .variables.ETCD_INITIAL_CLUSTER_TOKEN (include "apus.domain" .root)) -}}
+{{- $isSame := hasSuffix (printf ".%s:2380" (include "apus.domain" .root)) .variables.ETCD_INITIAL_ADVERTISE_PEER_URLS -}}
+{{- if and .wasRunning .old.status.readyReplicas (not $isSame) -}}
   {{- fail "the members have stored each other's URLs; keep clusterDomain, or change it during a restore: docs/deploy/helm.md#restore-the-cluster" -}}
 {{- end -}}
 {{- end -}}

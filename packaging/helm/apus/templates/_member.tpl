@@ -19,7 +19,9 @@
 name: $(POD_NAME)
 membership: auto
 initial-cluster: {{ join "," $peers }}
+{{- if not (hasKey (.Values.flags | default dict) "initial-cluster-token") }}
 initial-cluster-token: {{ $domain }}
+{{- end }}
 {{- with $leaving }}
 leaving-members: {{ join "," . }}
 {{- end }}

@@ -44,6 +44,10 @@ struct EncryptedTarget: BackupTarget {
 
   func delete(_ name: String) throws(TargetError) { try base.delete(name) }
 
+  func sharesFileSystem(with path: String) throws(TargetError) -> Bool {
+    try base.sharesFileSystem(with: path)
+  }
+
   func cancel() { base.cancel() }
 }
 

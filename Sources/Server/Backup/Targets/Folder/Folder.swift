@@ -10,6 +10,14 @@ struct Folder: Sendable {
 
   private var incomplete: String { Path.join(root, ".incomplete") }
 
+  /// The file system on which a path is, or would be created.
+  static func device(of path: String) throws(TargetError) -> UInt64? {
+    let status: FileStatus?
+    do { status = try FileStatus(path) } catch { throw TargetError(error) }
+    let parent = Path.directory(of: path)
+    return status != nil || parent == path ? status?.identity.device : try device(of: parent)
+  }
+
   func createIncompleteFile() throws(TargetError) -> FolderFile {
     do {
       if try !FileSystem.exists(incomplete) { try DurableDirectory.make(incomplete) }

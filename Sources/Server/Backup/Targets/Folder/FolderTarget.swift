@@ -35,6 +35,12 @@ struct FolderTarget: BackupTarget {
     try cancellation.run { [folder] () throws(TargetError) in try folder.delete(name) }
   }
 
+  func sharesFileSystem(with path: String) throws(TargetError) -> Bool {
+    try cancellation.run { [folder] () throws(TargetError) in
+      try Folder.device(of: folder.root) == Folder.device(of: path)
+    }
+  }
+
   func cancel() { cancellation.cancel() }
 }
 
