@@ -50,7 +50,7 @@ def stop(name):
     select.select([process], [], [])
 
 
-ACTIONS = {"start": [start], "enable --now": [start], "stop": [stop], "disable --now": [stop], "restart": [stop, start],
+ACTIONS = {"start": [start], "enable --now": [start], "stop": [stop], "disable": [], "disable --now": [stop], "restart": [stop, start],
            "restart --no-block": [stop, lambda name: start(name, waits=False)]}
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ from kit import until
 
 from ..Deployment.guides import edited
 from .building import add_member, complete
-from .checks import settled
+from .checks import BACKUP, WITH_KEY, settled
 from .site import OFFICE, READ_SETTINGS, SETTINGS, quoted, steps
 
 # The addition that each one needs, if any.
@@ -32,6 +32,12 @@ def one_of_each_kind(site):
 def role(site, name):
     """The edit for a block that expects a voter in the member list."""
     return "false", str(name not in site.voters).lower()
+
+
+def retire(site, name, page):
+    """The pages do not stop a removed member, because it exits by itself."""
+    site.run([name], f"""{quoted(page, 'systemctl disable')}
+                         while grep -qs '^State:.[^Z]' /proc/$(cat /run/apus.pid)/status; do sleep 0.2; done""")
 
 
 def replace(site, name):
@@ -73,7 +79,7 @@ def compare_and_salvage(site):
 
 @runbook(needs="audit-log")
 def find_who_deleted_a_key(site):
-    site.paste(steps("audit#turn-on-the-audit-log")[-1], each=site.serving[-1:])
+    site.paste(steps("audit#turn-on-the-audit-log")[-1], each=site.members)
     site.paste(*steps("audit#who-deleted-this-key"), each=site.members)
 
 
@@ -84,7 +90,7 @@ def add_and_remove_a_member(site):
     leader = site.voters.pop(0)
     site.connect()
     site.paste(*steps("membership#remove-a-member"), n4=leader)
-    site.run([leader], "systemctl disable --now apus")
+    retire(site, leader, "membership")
     site.publish_voters()
 
 
@@ -93,7 +99,7 @@ def shrink_automatically(site):
     add_member(site)
     name = site.voters.pop(0)
     site.paste(*steps("automatic-membership#shrink-the-cluster"), n3=name)
-    site.run([name], "systemctl disable --now apus")
+    site.run([name], quoted("automatic-membership", "systemctl disable"))
     site.publish_voters()
 
 
@@ -230,7 +236,7 @@ def move_a_voter(site):
     (preview,) = steps("second-site#move-a-cluster")
     site.paste(preview, edited(preview, " --dry-run", ""), n4=new)
     site.voters[2] = site.learners.pop("second-site")
-    site.run([old], "systemctl disable --now apus")
+    retire(site, old, "second-site")
     site.run([new], f"sed -i /{quoted('second-site', 'ETCD_PERMANENT')}/d {SETTINGS}; systemctl restart apus")
     site.publish_voters()
     complete(site)
@@ -254,9 +260,24 @@ def recover_at_the_second_site(site):
 
 @runbook(needs="second-site")
 def rehearse_a_recovery(site):
-    recover = quoted("second-site", "apusutl recover DATA-DIR").replace("DATA-DIR", "$ETCD_DATA_DIR")
-    site.run([site.learners["second-site"]], f"""{READ_SETTINGS}
-        systemctl stop apus && {recover} {quoted('second-site', '--source-wal-dir')} "$ETCD_WAL_DIR" && systemctl start apus""", "Recovered revision")
+    name = site.learners["second-site"]
+    site.paste(*steps("second-site#rehearse"), n4=name)
+    assert re.search(r'"Count" : [1-9]', site.hosts[name].output())
+    site.run([name], quoted("second-site", "rm -r"))
+
+
+@runbook()
+def rehearse_a_restore(site):
+    (start,) = steps("launcher#rehearse-a-restore")
+    command = start.text.replace("s3://backups/production --to-time 10m", f"{BACKUP} --history newest").strip()
+    site.run([OFFICE], f"""apusctl put rehearsed kept; apusctl backup check
+        (cd "$(mktemp -d)"; cp /run/work/backup.key .; unset ${{!ETCDCTL_*}}
+        {{ echo '{quoted('launcher', 'tls: auto')}'; cat /run/work/cluster.conf; }} > rehearsal.conf
+        {WITH_KEY} {command} > launcher.log &
+        trap "kill $!; wait" EXIT
+        until grep 'export ETCDCTL_KEY' launcher.log; do kill -0 $! || exit; sleep 0.2; done
+        eval "$(grep 'export ETCDCTL_' launcher.log)"
+        apusctl --endpoints https://127.0.0.1:2379 get rehearsed)""", "kept")
 
 
 @runbook()
@@ -278,13 +299,13 @@ def go_back_to_etcd_and_return(site):
     if len(site.learners) > 1:
         replica = site.learners.pop("read-replica")
         site.paste(*steps("membership#remove-a-member"), n4=replica)
-        site.run([replica], "systemctl disable --now apus")
+        retire(site, replica, "membership")
         site.connect()
     limit = quoted("way-back", "ETCD_MAX_LEARNERS=")
     site.set(site.members, limit)
     site.restart(site.members)
     for name in site.members:
-        site.run([name], f"""{READ_SETTINGS}; systemctl disable --now apus && apusutl check {WITH_WAL} &&
+        site.run([name], f"""{READ_SETTINGS}; {quoted('way-back', 'systemctl disable')} && apusutl check {WITH_WAL} &&
                              ln -s /run/etcd/etcd /run/bin/apus && systemctl start apus && until apusctl endpoint health; do sleep 1; done""")
     assert {row["Status"]["version"][:3] for row in site.json("apusctl endpoint status")} == {"3.5"}
     site.ledger.wait_beyond(site.revision())

@@ -18,7 +18,7 @@ READ_SETTINGS = f"ETCD_DATA_DIR=/var/lib/apus/default ETCD_WAL_DIR=; . {SETTINGS
 
 
 def page(name):
-    (found,) = [*ROOT.glob(f"docs/deploy/{name}.md"), *ROOT.glob(f"docs/operate/{name}.md")]
+    (found,) = [file for folder in ("docs", "docs/deploy", "docs/operate") for file in ROOT.glob(f"{folder}/{name}.md")]
     return found
 
 
