@@ -1,4 +1,4 @@
-"""The parts. The numbers of seeds and the time limits are chosen so that all of them take about five hours on two cores."""
+"""The parts. The numbers of seeds and the time limits are chosen so that all of them take about six hours on two cores."""
 
 import os
 import shlex
@@ -123,6 +123,7 @@ def faults(seed: int) -> Iterator[Part]:
 
 def instrumented(seed: int) -> Iterator[Part]:
     """Each call of scripts/sanitize replaces the sources in its build folder, hence the locks."""
+    yield Part("mutants", f"scripts/test mutants --seed {seed}", 55, ALONE)
     yield Part("build.fuzz", "scripts/fuzz --build", 5, ALONE)
     for kind in ("thread", "address"):
         # This builds all tests and programs, and runs only a few tests.
