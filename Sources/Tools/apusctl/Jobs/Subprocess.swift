@@ -2,6 +2,7 @@
 
 import ApusBase
 import ApusCommandKit
+import CApusProcess
 import Glibc
 
 /// A child with this process's output, an empty input, and signals as in a new process.
