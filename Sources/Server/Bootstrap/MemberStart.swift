@@ -4,6 +4,7 @@ package import ApusConfiguration
 import ApusDataDirectory
 import ApusIntegrity
 package import ApusPeerTransport
+import StoreActor
 
 /// Takes a process from its flags and its data directory to a place in a cluster.
 package actor MemberStart: ProtocolActor {
