@@ -113,6 +113,15 @@ public struct AuthState: Sendable {
     return passwordID != self.passwordID(of: caller.name)
   }
 
+  /// The caller as if it had just logged in, if its password has provably not changed. Clients do not
+  /// repeat a refused watch, so a change of another user must not refuse one that they resume.
+  func renewed(_ caller: AuthCaller) -> AuthCaller {
+    guard !caller.isAnonymous, !hasRevoked(tokenOf: caller, passwordID: nil),
+      !mayHaveRevoked(tokenOf: caller, passwordID: nil)
+    else { return caller }
+    return AuthCaller(established: caller.name, proof: caller.proof)
+  }
+
   /// Whether the user who logged in has been deleted since, even if its name is in use again.
   public func hasDeleted(_ caller: AuthCaller) -> Bool {
     caller.revision < revision && users[caller.name]?.addedAt ?? .max > caller.revision

@@ -113,7 +113,6 @@ struct MemberSecurity: Sendable {
   ) -> TLSSettings {
     var settings = shared(security, files)
     settings.verifiesPeer = security.verifiesClients
-    settings.revocationFile = security.revocationFile
     return settings
   }
 
@@ -138,6 +137,8 @@ struct MemberSecurity: Sendable {
     settings.certificateFile = files?.certificateFile ?? security.certificateFile
     settings.keyFile = files?.keyFile ?? security.keyFile
     settings.trustedCAFile = security.trustedCAFile
+    // Unlike in etcd, the list also holds for dialled peers, which get the log and send Raft messages.
+    settings.revocationFile = security.revocationFile
     settings.allowedCommonNames = security.allowedCommonNames
     settings.allowedHostNames = security.allowedHostNames
     settings.cipherSuites = security.cipherSuites

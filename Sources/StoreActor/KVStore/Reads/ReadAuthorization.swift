@@ -46,7 +46,7 @@ extension StoreState {
       guard machine.auth.isEnabled else { return nil }
       let range = KeyRange(key: request.key.isEmpty ? [0] : request.key, rangeEnd: request.rangeEnd)
       do throws(EtcdError) {
-        try machine.auth.check(caller, .read, range)
+        try machine.auth.check(machine.auth.renewed(caller), .read, range)
         return nil
       } catch {
         return error

@@ -1,6 +1,6 @@
 import ApusActors
 
-/// Closes accepted connections once their certificate is in the revocation list. It reads no files,
+/// Closes connections once the other end's certificate is in the revocation list. It reads no files,
 /// and relies on the source's owner to reload them. Loop thread only.
 final class RevocationMonitor {
   private static let period: Duration = .seconds(1)

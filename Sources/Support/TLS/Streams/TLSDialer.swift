@@ -27,12 +27,20 @@ public final class TLSDialer: StreamSecurity {
   ) {
     do throws(TLSError) {
       let engine = try TLSEngine(try source.current(), serverName: serverName)
+      weak var secured: TLSStream?
       let stream = TLSStream(
         engine: engine, connection: connection, scratch: scratch
-      ) { [errorPrefix] error in
-        if error != nil { connection.closeWhenFlushed() }
+      ) { [errorPrefix, source] error in
+        if error != nil {
+          connection.closeWhenFlushed()
+        } else if let secured {
+          RevocationMonitor(source: source, loop: connection.loop) {
+            connection.endReading(StreamError($0.error.description))
+          }.add(secured)
+        }
         completion(error.map { StreamError(errorPrefix + Self.text($0)) })
       }
+      secured = stream
       stream.start()
     } catch {
       connection.close()

@@ -11,7 +11,7 @@ import subprocess
 import grpc
 import pytest
 from kit import APUSCTL, ETCDCTL, RELEASES, Cluster, open_channel, until
-from kit.certificates import Authority
+from kit.certificates import Authority, peer_flags
 from kit.grpc_proxy import GRPCProxy
 from kit.users import ROOT, enable, jwt_flag, login, post
 
@@ -121,6 +121,20 @@ def test_watchers_wait_for_their_permission_and_miss_nothing(watched):
         until(lambda pattern=pattern: len(re.findall(pattern, member.log_text())) == 2, what=message)
 
 
+def test_a_watch_can_begin_after_a_change_of_another_user(api, tmp_path):
+    with Cluster(["apus"], flags=["--bcrypt-cost=4", jwt_flag(tmp_path)]) as cluster, open_channel(cluster.endpoints[0]) as channel:
+        enable(cluster)
+        options = {"metadata": [("token", login(cluster.endpoints[0]))], "timeout": 60}
+
+        def refusal(key):
+            return next(api.grpc.WatchStub(channel).Watch(iter([api.rpc.WatchRequest(create_request={"key": key})]), **options)).cancel_reason
+
+        cluster.ctl(*ROOT, "user", "add", "other:word", check=True)
+        assert refusal(b"app/k") == "" and DENIED in refusal(b"secret")
+        cluster.ctl(*ROOT, "user", "passwd", "app", "--interactive=false", stdin="new\n", check=True)
+        assert OLD in refusal(b"app/k")
+
+
 def test_watchers_end_with_their_password(watched):
     cluster, *streams = watched
     cluster.ctl(*ROOT, "user", "passwd", "app", "--interactive=false", stdin="new\n", check=True)
@@ -202,6 +216,22 @@ def test_only_the_connections_of_a_revoked_certificate_are_closed(tmp_path):
             cluster.ctl("put", "k", "v", check=True)
             assert json.loads(kept.readline())["result"]["events"]
         cluster.members[0].wait_log("certificate serial 12 revoked")
+
+
+def test_members_close_their_own_connections_to_a_revoked_peer(tmp_path):
+    authority = Authority(tmp_path)
+    for name in ("server", "stolen"):
+        authority.sign(name)
+    cluster = Cluster(peer_scheme="https", flags=peer_flags(authority, "--peer-crl-file", authority.revoke()))
+    *honest, thief = cluster.members
+    # Its own connections stay acceptable, so only those that the others have opened are revoked.
+    certificate, key = authority.pair("server")
+    thief.flags = [*authority.server_flags("stolen", prefix="peer-"), "--peer-client-cert-file", certificate, "--peer-client-key-file", key]
+    with cluster:
+        authority.revoke("stolen")
+        for member in honest:
+            member.wait_log("certificate serial 12 revoked", timeout=40)
+        until(lambda: cluster.ctl("put", "k", "v", endpoints=[honest[0].endpoint]).returncode == 0, 40, "write without the thief")
 
 
 def test_a_foreign_lease_is_refused_beside_an_etcd_that_would_allow_it():
