@@ -39,3 +39,18 @@ int apus_spawn_tethered(pid_t *pid, char *const arguments[], pid_t group) {
   *pid = child;
   return failure;
 }
+
+pid_t apus_fork_witness(pid_t group) {
+  const pid_t parent = getpid(), child = fork();
+  if (child != 0) {
+    if (child > 0 && group > 0) setpgid(child, group);
+    return child;
+  }
+  if (apus_set_parent_death_signal(SIGKILL) != 0 || getppid() != parent) _exit(0);
+  sigset_t awaited;
+  sigemptyset(&awaited);
+  sigaddset(&awaited, SIGINT);
+  sigaddset(&awaited, SIGTERM);
+  while (sigwaitinfo(&awaited, NULL) < 0) {}
+  _exit(0);
+}

@@ -16,6 +16,10 @@ int apus_become_subreaper(void);
 /// signal handlers. `group` is the process group to join; 0 stays in the caller's. Returns 0 or an errno.
 int apus_spawn_tethered(pid_t *pid, char *const arguments[], pid_t group);
 
+/// Starts a child in that process group which only exits at SIGINT or SIGTERM, or with the calling thread. The caller must
+/// have blocked both signals. Returns its ID, or -1.
+pid_t apus_fork_witness(pid_t group);
+
 /// The inode of the TCP socket with these ends; 0 if no process has it open, or after an error.
 uint32_t apus_socket_inode(
     const char *local, uint16_t local_port, const char *remote, uint16_t remote_port);

@@ -48,10 +48,7 @@ struct GuardedJob {
         link.send(.deadline, Int64(clamping: deadline.nanoseconds))
         sent = deadline
       }
-      // A terminal has sent Ctrl-C to the command too, and a second one often skips its cleanup.
-      if let number = interruption.takeSignal(), number != SIGINT || !Self.isInForeground {
-        link.send(.signal, Int64(number))
-      }
+      if let number = interruption.takeSignal() { link.send(.signal, Int64(number)) }
       switch link.receive(milliseconds: 10) {
       case (.ended, let status)?: return Subprocess.End(waitStatus: Int32(clamping: status))
       case (.notStarted, let code)?: return Subprocess.End(program, failed: Int32(clamping: code))
@@ -62,12 +59,5 @@ struct GuardedJob {
       }
     }
     return nil
-  }
-
-  private static var isInForeground: Bool {
-    let terminal = open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC)
-    guard terminal >= 0 else { return false }
-    defer { close(terminal) }
-    return tcgetpgrp(terminal) == getpgrp()
   }
 }

@@ -45,27 +45,29 @@ struct Guardian {
     let group = getpgrp()
     if group > 0 { setpgid(0, 0) }
     guard Instant.now < deadline else { return expire() }
-    var child = pid_t()
+    var (child, relay) = (pid_t(), SignalRelay(group: group))
     let failure = Subprocess.withVector(words) { apus_spawn_tethered(&child, $0, group) }
     guard failure == 0 else {
       link.send(.notStarted, Int64(failure))
       return false
     }
-    return watch(child)
+    return watch(child, &relay)
   }
 
-  private mutating func watch(_ child: pid_t) -> Bool {
+  private mutating func watch(_ child: pid_t, _ relay: inout SignalRelay) -> Bool {
     var isRunning = true
     while true {
       var status: Int32 = 0
       while case let process = waitpid(-1, &status, WNOHANG), process > 0 {
+        relay.noteEnd(of: process)
         guard isRunning, process == child else { continue }
         isRunning = false
         link.send(.ended, Int64(status))
       }
+      if isRunning { relay.passOn(to: child) }
       switch link.receive(milliseconds: 10) {
       case (.deadline, let value)?: deadline = Instant(nanoseconds: UInt64(clamping: value))
-      case (.signal, let number)?: if isRunning { kill(child, Int32(clamping: number)) }
+      case (.signal, let number)?: relay.receive(Int32(clamping: number))
       case (let kind, _)?: return kind == .release
       case nil: if Instant.now >= deadline { return expire() }
       }

@@ -4,6 +4,7 @@ import os
 import re
 import signal
 import subprocess
+import sys
 import time
 
 import pytest
@@ -116,6 +117,18 @@ def test_a_command_does_not_run_beside_the_next_holder(cluster, tmp_path, victim
         assert [pid for pid in job if alive(pid)] == []
         holder.process.send_signal(signal.SIGCONT)
         assert holder.process.wait(15) != 0
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_a_command_gets_each_signal_once(cluster, tmp_path, number):
+    script = f"import signal, time\nsignal.signal({number}, lambda *_: print('got', flush=True))\nprint('ready', flush=True)\ntime.sleep(60)"
+    with Running(APUSCTL, cluster, "lock", f"O{number}", "--", sys.executable, "-c", script, folder=tmp_path) as holder:
+        holder.wait_for("ready")
+        for count, send in enumerate([os.killpg, os.kill], 1):
+            send(holder.process.pid, number)
+            until(lambda count=count: holder.text.count("got") >= count, what="signal")
+            time.sleep(1.5)
+            assert holder.text.count("got") == count
 
 
 def test_a_command_cleans_up_under_the_lock(cluster, tmp_path):
