@@ -8,20 +8,17 @@ public struct CommittedEntries {
   public private(set) var entries: [Entry] = []
   /// Later entries that are not known to be committed.
   public private(set) var uncommitted: [Entry] = []
-  public var uncommittedCount: Int { uncommitted.count }
   /// Why the member may have had later entries: its WAL could not be used, or not to its end.
   public private(set) var problem: String?
 
   /// Reads the WAL as far as it is readable and continues the store. Writes nothing.
-  public init(walDirectory: String, after backend: Backend, knownCommit: LogIndex = 0) {
-    do { try read(WALReader(directory: walDirectory), backend, knownCommit) } catch {
+  public init(walDirectory: String, after backend: Backend) {
+    do { try read(WALReader(directory: walDirectory), backend) } catch {
       problem = problem ?? "\(error)"
     }
   }
 
-  private mutating func read(_ reader: WALReader, _ backend: Backend, _ knownCommit: LogIndex)
-    throws
-  {
+  private mutating func read(_ reader: WALReader, _ backend: Backend) throws {
     let store = try Survey.Store(backend)
     let recovered = try recover(reader, store)
     switch Pairing(store, Survey.WAL(recovered)) {
@@ -37,7 +34,7 @@ public struct CommittedEntries {
       return
     }
     let membership = try StoreLoader.membership(backend: backend, position: recovered.snapshot)
-    let commit = max(knownCommit, recovered.lastCommitted(after: store.index, membership))
+    let commit = recovered.lastCommitted(after: store.index, membership)
     entries = recovered.entries.filter { $0.index > store.index && $0.index <= commit }
     uncommitted = recovered.entries.filter { $0.index > commit }
   }

@@ -160,6 +160,7 @@ public struct SnapshotRestore {
   }
 
   public var clusterID: UInt64 { identities.clusterID }
+  public var hasPeers: Bool { identities.members.count > 1 }
 
   // MARK: Checks
 

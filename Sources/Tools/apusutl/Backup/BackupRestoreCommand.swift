@@ -41,14 +41,17 @@ enum BackupRestoreCommand {
     let source = try BackupSource(url: url, call)
     defer { withExtendedLifetime(source) {} }
     let history = try source.history(for: point)
-    let highest = givenBump == nil ? try highestRevision(in: source) : 0
+    let ends = givenBump == nil ? try lastRevisions(in: source) : [:]
     var (position, bump) = (history.end, Int64(0))
     func replay(in directory: String) throws(CommandFailure) -> (RestoredStore, SnapshotOverrides) {
       let store = try source.replay(history, in: directory) {
         try $0.restore(to: point, checksHash: !call.flags.bool("skip-hash-check"))
       }
       position = store.position
-      bump = givenBump ?? defaultBump(from: position.revision, beyond: highest)
+      bump =
+        if let givenBump { givenBump } else {
+          try defaultBump(from: position.revision, beyond: ends, for: member)
+        }
       guard bump > 0 else { return (store, SnapshotOverrides()) }
       return (store, try .raising(position.revision, by: bump, console: call.console))
     }
@@ -88,21 +91,36 @@ enum BackupRestoreCommand {
   }
 
   /// Other histories count, because clients may have followed the cluster of an earlier restore.
-  private static func highestRevision(in source: BackupSource) throws(CommandFailure) -> Int64 {
+  private static func lastRevisions(in source: BackupSource) throws(CommandFailure) -> [ClusterID:
+    Int64]
+  {
     do {
-      return try source.listing { try $0.histories(named: "", for: .end) }.map(\.end.revision).max()
-        ?? 0
+      let histories = try source.listing { try $0.histories(named: "", for: .end) }
+      return Dictionary(histories.map { ($0.id.cluster, $0.end.revision) }, uniquingKeysWith: max)
     } catch {
       throw error.adding("To restore without listing all histories, give --bump-revision")
     }
   }
 
-  /// Leads at least half a billion beyond `highest`. It is rounded to billions, so that all members
+  /// Leads at least half a billion beyond all `ends`. It is rounded to billions, so that all members
   /// get the same number even if the backup still grows.
-  private static func defaultBump(from restored: Int64, beyond highest: Int64) -> Int64 {
+  private static func defaultBump(
+    from restored: Int64, beyond ends: [ClusterID: Int64], for member: SnapshotRestore?
+  ) throws(CommandFailure) -> Int64 {
     let step = RevisionBump.usualAmount
-    let distance = min(max(highest, restored) - restored, 1 << 62)
-    return (distance + step / 2) / step * step + step
+    func distance(to end: Int64?) -> Int64 {
+      (min(max(end ?? 0, restored) - restored, 1 << 62) + step / 2) / step * step
+    }
+    let bump = distance(to: ends.values.max()) + step
+    // Members that were restored before this one may be running, and have begun a history.
+    if let member, member.hasPeers, case let theirs = distance(to: ends[member.clusterID]),
+      theirs > 0
+    {
+      throw .badArguments(
+        "the backup already has a restored history of this cluster. To join its members, give "
+          + "--bump-revision \(theirs). To restore all members again, give --bump-revision \(bump)")
+    }
+    return bump
   }
 
   private static func point(_ call: Invocation) throws(CommandFailure) -> RestorePoint {

@@ -91,7 +91,7 @@ enum SalvageCommand {
       console.print("The store is damaged, but \(export.path) and the WAL hold all its data.")
       var snapshot = OfflineSnapshot(
         backend: try fallback.currentStore(scratch: scratch + "/rebuilt"), console: console)
-      try snapshot.replay(layout.wal, knownCommit: stored ?? 0, policy)
+      try snapshot.replay(layout.wal, policy)
       try snapshot.save(to: path)
       return []
     }

@@ -9,8 +9,8 @@ enum SaveCommand {
   static let spec = CommandSpec(
     "save", "<filename> --data-dir {dir}", "Saves a snapshot of a stopped member",
     details:
-      "The file is like one that a client saves. It includes the committed entries that are\n"
-      + "only in the member's WAL. The data directory is not changed.",
+      "The file is like one that a client saves. It includes every entry of the member's WAL,\n"
+      + "also writes whose outcome no client has learnt. The data directory is not changed.",
     flags: [
       FlagSpec("data-dir", .string, "", "Required. Data directory of the member").required,
       FlagSpec("wal-dir", .string, "", "WAL directory of the member (default: inside --data-dir)"),

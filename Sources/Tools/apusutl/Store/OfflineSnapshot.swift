@@ -29,27 +29,21 @@ struct OfflineSnapshot {
     }
   }
 
-  /// Adds the committed entries that only the member's WAL holds.
+  /// Adds the entries that only the member's WAL holds. The commit index on a disk lags behind the
+  /// acknowledged writes, so the entries beyond it count too.
   ///
-  /// - Parameters:
-  ///   - knownCommit: an entry that is committed, whatever the WAL says.
-  ///   - problem: what is already known to be wrong with the directory.
-  mutating func replay(
-    _ walDirectory: String, knownCommit: LogIndex = 0, problem: String? = nil, _ losses: LossPolicy
-  ) throws {
-    let committed = CommittedEntries(
-      walDirectory: walDirectory, after: backend, knownCommit: knownCommit)
-    let last = committed.entries.last?.index ?? backend.progress.consistentIndex
-    if let problem = committed.problem ?? problem {
+  /// - Parameter problem: what is already known to be wrong with the directory.
+  mutating func replay(_ walDirectory: String, problem: String? = nil, _ losses: LossPolicy) throws
+  {
+    let rest = CommittedEntries(walDirectory: walDirectory, after: backend)
+    let entries = rest.entries + rest.uncommitted
+    let last = entries.last?.index ?? backend.progress.consistentIndex
+    if let problem = rest.problem ?? problem {
       try losses.admit(
         "the snapshot ends at entry \(last) and may lack later writes: \(problem)",
         remedy: "If the member has a --wal-dir, pass it. Otherwise prefer another member")
-    } else if committed.uncommittedCount > 0 {
-      console.printError(
-        "Warning: the snapshot ends at entry \(last). The \(committed.uncommittedCount) later entries "
-          + "of the WAL are not known to be committed; another member may have a newer state")
     }
-    changes = try StoreLoader.replay(committed.entries, on: backend) { [console] in
+    changes = try StoreLoader.replay(entries, on: backend) { [console] in
       console.exit(with: $0)
     }
   }

@@ -3,6 +3,7 @@
 import fcntl
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -116,6 +117,27 @@ def test_no_restore_uses_a_revision_again(tmp_path):
             assert revision(cluster) == 2 + count * BILLION and cluster.ctl("get", "k").stdout == "k\nkept\n"
             assert "compacted" in cluster.ctl("watch", "k", f"--rev={seen + 1}").stderr
             until(lambda: len(histories(url)) > count, 60)
+
+
+def test_a_member_that_is_restored_late_gets_no_other_revision(tmp_path):
+    url = f"file://{tmp_path}/backup"
+    with Cluster(flags=[f"--backup-to={url}"]) as cluster:
+        *early, late = cluster.members
+        cluster.ctl("put", "k", "v", check=True)
+        wait_archived(cluster.leader(), url)
+        for member in cluster.members:
+            member.kill()
+            shutil.rmtree(member.data)
+        for member in early:
+            point = re.search(r"--history \S+ --to-index \d+", restore_member(url, member))[0].split()
+        for member in early:
+            member.start()
+        until(lambda: len(histories(url)) > 1, 60)
+        with pytest.raises(AssertionError, match=f"To join its members, give --bump-revision {BILLION}"):
+            restore_member(url, late, *point)
+        restore_member(url, late, *point, f"--bump-revision={BILLION}")
+        late.start().wait_ready()
+        assert late.status()["header"]["revision"] == 2 + BILLION
 
 
 def test_a_store_is_restored_from_a_work_directory_on_another_file_system(story):

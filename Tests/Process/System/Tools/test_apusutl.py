@@ -13,8 +13,9 @@ import subprocess
 import time
 
 import pytest
-from kit import APUSUTL, ETCDCTL, ETCDUTL, RELEASES, Cluster, open_channel
+from kit import APUSUTL, ETCDCTL, ETCDUTL, RELEASES, Cluster, open_channel, until
 from kit.snapshots import fill, held, ours, restored, run
+from kit.streams import connected
 
 KINDS = ["etcd34", "etcd35", "apus"]
 
@@ -315,6 +316,24 @@ def test_check_names_the_first_bad_byte(stopped, tmp_path):
     ours("snapshot", "save", file, "--data-dir", data, "--accept-loss")
     with restored(APUSUTL, file, "apus") as cluster:
         assert held(cluster)["hash"][0] == told["hash"][0]
+
+
+def test_a_snapshot_has_the_writes_beyond_the_stored_commit_index(api, tmp_path):
+    with Cluster(flags=["--election-timeout=3000"]) as cluster:
+        leader = cluster.leader()
+        # The write waits for a follower, so the leader has it in its WAL before it is committed.
+        for member in cluster.followers():
+            member.signal(signal.SIGSTOP)
+        with connected(api, leader) as client:
+            call = client.kv.Put.future(api.rpc.PutRequest(key=b"last", value=b"write"))
+            segment = min((leader.data / "member" / "wal").glob("*.wal"))
+            until(lambda: b"last" in segment.read_bytes()[:1 << 20], what="entry in the WAL")
+            leader.kill()
+            call.cancel()
+        # On its disk, this looks like a write that was acknowledged just before the crash.
+        ours("snapshot", "save", tmp_path / "saved.db", "--data-dir", leader.data)
+    with restored(APUSUTL, tmp_path / "saved.db", "apus") as cluster:
+        assert cluster.ctl("get", "last").stdout == "last\nwrite\n"
 
 
 def test_a_running_member_is_left_alone(tmp_path):
