@@ -10,6 +10,7 @@ import time
 
 from kit import APUSUTL, Cluster, crashes, folder_in_memory, shims, until
 
+from . import durability
 from .keys import PATIENCE, Keys, Refused, answers, call
 
 # Stored in the LMDB file, in a packed value file, and in a link to the WAL.
@@ -27,14 +28,14 @@ def copy_tree(source, target):
 
 
 class Stage:
-    """Only `member` and apusutl get faults. Until a call has failed, every step must succeed."""
+    """Only `member` and the tools get faults. Until a call has failed, every step must succeed."""
 
     def __init__(self, size, is_limited=False):
         timers = ["--heartbeat-interval=20", f"--election-timeout={100 if size == 1 else 200}"]
         self.cluster = Cluster(["apus"] * size, timers, parent_folder=folder_in_memory())
         self.member, *self.peers = self.cluster.members
         self.folder = self.cluster.folder.resolve()
-        self.files, self.calls = self.folder / "files", self.folder / "calls.log"
+        self.files, self.calls, self.trace = self.folder / "files", self.folder / "calls.log", self.folder / "trace.log"
         self.files.mkdir()
         self.keys, self.mode = Keys(), None
         library = shims.build("failing_calls", self.folder, "-U_FORTIFY_SOURCE")
@@ -47,13 +48,31 @@ class Stage:
     def fault(self, mode, place, depth):
         before = self.member.environment
         self.calls.write_text("")
+        self.trace.write_text("")
         self.member.environment = before | ({"SWEEP_PLACE": place.line} if place else {}) | {
-            "SWEEP_MODE": mode, "SWEEP_ROOT": str(self.files), "SWEEP_LOG": str(self.calls), "SWEEP_DEPTH": str(depth)}
+            "SWEEP_MODE": mode, "SWEEP_ROOT": str(self.files), "SWEEP_LOG": str(self.calls), "SWEEP_DEPTH": str(depth),
+            "SWEEP_TRACE": str(self.trace)}
         self.mode = mode
         try:
             yield
         finally:
             self.member.environment, self.mode = before, None
+        found = durability.violations(self.trace.read_text())
+        assert not found, "; ".join(found[:20])
+
+    @contextlib.contextmanager
+    def without_fault(self):
+        before = self.member.environment
+        self.member.environment = {name: value for name, value in before.items() if name != "SWEEP_MODE"}
+        try:
+            yield
+        finally:
+            self.member.environment = before
+
+    def record(self, event):
+        """Adds what the program has reported to the trace of its file calls."""
+        with open(self.trace, "a") as trace:
+            trace.write(f"\t{event}\t\t\n")
 
     @property
     def has_fault(self):
@@ -116,6 +135,8 @@ class Stage:
             for name in (f"new/{self.keys.writes}", "overwritten"):
                 for size in VALUE_SIZES:
                     self.keys.put(member or self.member, f"{name}/{size}".encode(), size)
+                    if not self.peers:
+                        self.record(durability.ACKNOWLEDGED)
 
         self.request(put_all)
 
@@ -129,17 +150,23 @@ class Stage:
         except subprocess.TimeoutExpired:
             raise AssertionError("the member hangs after SIGTERM") from None
         self.member.check_for_crash()
+        # A member goes on after some faults, so its exit code does not say that all its work is done.
+        self.record(durability.ENDED if self.has_fault else durability.DONE)
         if not was_running or self.member.process.returncode not in (0, -signal.SIGTERM):
             self._check_failure(self.member.process.returncode, self.member.log_since_start())
 
     def apusutl(self, *arguments, may_fail=False):
+        return self.tool(APUSUTL, *arguments, may_fail=may_fail)
+
+    def tool(self, program, *arguments, may_fail=False):
         """Returns whether it has succeeded. Its output goes to the member's log."""
         begin = len(self.member.log_text())
         with open(self.member.log, "ab") as log:
-            code = subprocess.call([APUSUTL, *arguments], stdout=log, stderr=log, env=self.member.environment, timeout=PATIENCE)
+            code = subprocess.call([program, *arguments], stdout=log, stderr=log, env=self.member.environment, timeout=PATIENCE)
+        self.record(durability.ENDED if code else durability.DONE)
         output = self.member.log_text()[begin:]
-        crashes.check("apusutl", output)
-        assert code >= 0, f"apusutl has ended with signal {-code}"
+        crashes.check(program.name, output)
+        assert code >= 0, f"{program.name} has ended with signal {-code}"
         if code and not may_fail:
             self._check_failure(code, output)
         return code == 0

@@ -28,3 +28,11 @@ def test_a_forced_start_can_be_repeated_if_only_its_store_was_written():
         writes = [place for place in runs.find_places() if "write" in place.call and place.path.endswith(".wal")]
         counts = tally(lambda place: runs.judge("lasting", place), writes, jobs=2)
     assert counts[RIGHT] and not counts[WRONG]
+
+
+@pytest.mark.parametrize("story", ["save", "offline-save", "export", "defrag", "snapshot-restore"])
+def test_no_tool_reports_success_after_a_failed_sync(story):
+    with Runs(story, depth=2) as runs:
+        syncs = [place for place in runs.find_places() if place.call in ("fsync", "fdatasync")]
+        counts = tally(lambda place: runs.judge("once", place), syncs, jobs=1)
+    assert counts[RIGHT] and not counts[WRONG]

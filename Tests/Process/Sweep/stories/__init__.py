@@ -13,6 +13,8 @@ STORIES = {
     "forced-start": sole.ForcedStart,
     "defrag": tools.Defrag,
     "export": tools.Export,
+    "save": tools.Save,
+    "offline-save": tools.OfflineSave,
     "snapshot-restore": tools.SnapshotRestore,
     "backup-restore": tools.BackupRestore,
     "install": followers.Install,

@@ -1,8 +1,8 @@
-"""Stories of apusutl."""
+"""Stories of apusutl and apusctl."""
 
 import shutil
 
-from kit import APUSUTL, backups
+from kit import APUSCTL, APUSUTL, backups
 
 from .base import Story
 
@@ -29,6 +29,41 @@ class Export(Story):
             shutil.rmtree(self.member.data)
             (self.files / "exported").rename(self.member.data)
             self.start("etcd35")
+
+
+class OfflineSave(Story):
+    """It replaces an older snapshot, which must stay whole if the new one fails."""
+
+    program = APUSUTL
+
+    def prepare(self):
+        super().prepare()
+        self.save()
+        self.older = self.snapshot.read_bytes()
+        self.live()
+
+    def save(self):
+        return self.apusutl("snapshot", "save", self.snapshot, f"--data-dir={self.member.data}")
+
+    def act(self):
+        self.has_succeeded = self.save()
+
+    def verify(self):
+        if self.has_succeeded or self.snapshot.read_bytes() != self.older:
+            shutil.rmtree(self.member.data)
+            self.apusutl("snapshot", "restore", self.snapshot, *self.restore_flags)
+        super().verify()
+
+
+class Save(OfflineSave):
+    program = APUSCTL
+
+    def save(self):
+        with self.without_fault():
+            self.start()
+        has_succeeded = self.tool(APUSCTL, "snapshot", "save", self.snapshot, f"--endpoints={self.member.endpoint}")
+        self.member.kill()
+        return has_succeeded
 
 
 class SnapshotRestore(Story):

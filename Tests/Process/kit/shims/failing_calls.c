@@ -5,6 +5,7 @@
                   SWEEP_PLACE, and write only that place. After it, "once" fails nothing, "same" fails that call on
                   that kind of path, and "lasting" fails all file calls, or else all new threads.
    SWEEP_DEPTH    How many callers within the program belong to a place.
+   SWEEP_TRACE    This file gets a line for each change and each sync, which Sweep/durability.py reads.
    SWEEP_LIMITED  If set, the file system has no hard links and no flags for renameat2.
 
    No power is cut and no disk fills up, so syncs do nothing and long runs of zeros become holes. A WAL segment is not
@@ -30,7 +31,7 @@
 enum { FRAMES_MAX = 40, PLACE_SIZE = 3 * PATH_MAX };
 
 static const char *root, *mode, *wanted;
-static int log_file, depth, is_limited;
+static int log_file, trace_file, depth, is_limited;
 static atomic_bool has_failed;
 
 static int begins(const char *text, const char *start) { return !strncmp(text, start, strlen(start)); }
@@ -43,6 +44,7 @@ __attribute__((constructor)) static void begin(void) {
   wanted = getenv("SWEEP_PLACE");
   depth = atoi(getenv("SWEEP_DEPTH"));
   log_file = open(getenv("SWEEP_LOG"), O_WRONLY | O_APPEND | O_CLOEXEC);
+  trace_file = open(getenv("SWEEP_TRACE"), O_WRONLY | O_APPEND | O_CLOEXEC);
   /* A member that replaces its own process continues with the same fault. */
   has_failed = wanted && lseek(log_file, 0, SEEK_END) > 0;
   root = getenv("SWEEP_ROOT");
@@ -90,20 +92,60 @@ static int place_fails(const char *call, const char *path) {
   return wanted != NULL;
 }
 
-/* The file is named as for openat, or by its descriptor and an empty name. Standard output and error always work. */
-static int fails(const char *call, int error, int file, const char *name) {
-  if (!root) return 0;
-  int saved = errno;
-  char link[32], path[2 * PATH_MAX];
+/* The file is named as for openat, or by its descriptor and an empty name. Returns its path below the root, or NULL.
+   Standard output and error are never below it, so they always work. */
+static const char *below_root(char path[2 * PATH_MAX], int file, const char *name) {
+  if (!root) return NULL;
+  char link[32];
   long length = 0;
   if (*name != '/' && file > STDERR_FILENO) {
     sprintf(link, "/proc/self/fd/%d", file);
     if ((length = syscall(SYS_readlinkat, AT_FDCWD, link, path, PATH_MAX)) < 0) length = 0;
   }
   snprintf(path + length, PATH_MAX, "%s%s", length && *name ? "/" : "", name);
-  int result = begins(path, root) && place_fails(call, path + strlen(root));
+  return begins(path, root) ? path + strlen(root) : NULL;
+}
+
+static int fails(const char *call, int error, int file, const char *name) {
+  int saved = errno;
+  char buffer[2 * PATH_MAX];
+  const char *path = below_root(buffer, file, name);
+  int result = path && place_fails(call, path);
   errno = result ? error : saved;
   return result;
+}
+
+/* Records an event unless the result is negative, and returns that result. */
+static long traced(long result, const char *event, int file, long name, const char *detail) {
+  int saved = errno;
+  char buffer[2 * PATH_MAX], line[PLACE_SIZE];
+  const char *path = (int)result < 0 ? NULL : below_root(buffer, file, (const char *)name);
+  if (path) syscall(SYS_write, trace_file, line, sprintf(line, "%d\t%s\t/%s\t%s\n", gettid(), event, path, detail));
+  errno = saved;
+  return result;
+}
+
+static long wrote(long result, int file, long offset) {
+  char text[24];
+  sprintf(text, "%ld", offset);
+  return traced(result, "write", file, (long)"", text);
+}
+
+static long named(long result, const char *event, int from_folder, long from, int folder, long name) {
+  int saved = errno;
+  char buffer[2 * PATH_MAX];
+  const char *source = below_root(buffer, from_folder, (const char *)from);
+  errno = saved;
+  return traced(result, event, folder, name, source ?: "outside");
+}
+
+static long synced(int has_failed, int file) {
+  traced(0, has_failed ? "failed-sync" : "sync", file, (long)"", "");
+  return -has_failed;
+}
+
+static int creates(int folder, long name, int flags) {
+  return root && flags & O_CREAT && syscall(SYS_faccessat, folder, name, F_OK) < 0;
 }
 
 static int is_unsupported(int error) {
@@ -124,6 +166,12 @@ typedef long function(long, long, long, long, long, long);
 #define AT(folder, name, error) fails(call, error, folder, (const char *)(name))
 #define NAMED(name, error) AT(AT_FDCWD, name, error)
 #define OPENED(file, error) AT(file, "", error)
+#define OPENS(name, folder, path, flags) \
+  DEFINE(name, AT(folder, path, EIO) ? -1 : creates(folder, path, flags) ? traced(REAL(call), "create", folder, path, "") : REAL(call))
+#define CHANGES(name, event, folder, path) DEFINE(name, AT(folder, path, EIO) ? -1 : traced(REAL(call), event, folder, path, ""))
+#define NAMES(name, event, from_folder, from, folder, path, unsupported) \
+  DEFINE(name, AT(folder, path, EIO) || (unsupported) ? -1 : named(REAL(call), event, from_folder, from, folder, path))
+#define WRITES(name, offset) DEFINE(name, OPENED(a, EIO) ? -1 : wrote(REAL(call), a, offset))
 
 WRAP(access, NAMED(a, EIO))
 WRAP(faccessat, AT(a, b, EIO))
@@ -140,8 +188,10 @@ WRAP_64(fstatvfs, OPENED(a, EIO))
 WRAP(readlink, NAMED(a, EIO))
 WRAP_POINTER(realpath, NAMED(a, EIO))
 
-WRAP_64(open, NAMED(a, EIO))
-WRAP_64(openat, AT(a, b, EIO))
+OPENS(open, AT_FDCWD, a, b)
+OPENS(open64, AT_FDCWD, a, b)
+OPENS(openat, a, b, c)
+OPENS(openat64, a, b, c)
 WRAP_POINTER(fopen, NAMED(a, EIO))
 WRAP_POINTER(opendir, NAMED(a, EMFILE))
 WRAP_POINTER(fdopendir, OPENED(a, ENOMEM))
@@ -150,17 +200,17 @@ WRAP(dup, OPENED(a, EMFILE))
 WRAP(flock, OPENED(a, ENOLCK))
 WRAP_64(fcntl, OPENED(a, ENOLCK))
 
-WRAP(mkdir, NAMED(a, EIO))
-WRAP(link, NAMED(b, EIO) || is_unsupported(EPERM))
-WRAP(linkat, AT(c, d, EIO) || is_unsupported(EPERM))
-WRAP(symlink, NAMED(b, EIO))
-WRAP(rename, NAMED(b, EIO))
-WRAP(renameat, AT(c, d, EIO))
-WRAP(renameat2, AT(c, d, EIO) || ((int)e && is_unsupported(EINVAL)))
-WRAP(unlink, NAMED(a, EIO))
-WRAP(unlinkat, AT(a, b, EIO))
-WRAP(remove, NAMED(a, EIO))
-WRAP(rmdir, NAMED(a, EIO))
+CHANGES(mkdir, "create", AT_FDCWD, a)
+NAMES(link, "link", AT_FDCWD, a, AT_FDCWD, b, is_unsupported(EPERM))
+NAMES(linkat, "link", a, b, c, d, is_unsupported(EPERM))
+CHANGES(symlink, "create", AT_FDCWD, b)
+NAMES(rename, "rename", AT_FDCWD, a, AT_FDCWD, b, 0)
+NAMES(renameat, "rename", a, b, c, d, 0)
+NAMES(renameat2, "rename", a, b, c, d, (int)e && is_unsupported(EINVAL))
+CHANGES(unlink, "delete", AT_FDCWD, a)
+CHANGES(unlinkat, "delete", a, b)
+CHANGES(remove, "delete", AT_FDCWD, a)
+CHANGES(rmdir, "delete", AT_FDCWD, a)
 WRAP(chmod, NAMED(a, EIO))
 WRAP(fchmod, OPENED(a, EIO))
 WRAP(chown, NAMED(a, EIO))
@@ -170,15 +220,17 @@ WRAP(fchown, OPENED(a, EIO))
 WRAP_64(lseek, OPENED(a, EIO))
 WRAP(read, OPENED(a, EIO))
 WRAP_64(pread, OPENED(a, EIO))
-WRAP(write, OPENED(a, EIO))
-WRAP(writev, OPENED(a, EIO))
-WRAP(pwrite64, OPENED(a, EIO))
-WRAP_64(pwritev, OPENED(a, EIO))
-WRAP_64(ftruncate, OPENED(a, EIO))
+WRITES(write, -1)
+WRITES(writev, -1)
+WRITES(pwrite64, d)
+WRITES(pwritev, d)
+WRITES(pwritev64, d)
+WRITES(ftruncate, -1)
+WRITES(ftruncate64, -1)
 WRAP_64(mmap, OPENED(e, ENOMEM))
 
-DEFINE(fsync, -OPENED(a, EIO))
-DEFINE(fdatasync, -OPENED(a, EIO))
+DEFINE(fsync, synced(OPENED(a, EIO), a))
+DEFINE(fdatasync, synced(OPENED(a, EIO), a))
 DEFINE(sync_file_range, -OPENED(a, EIO))
 DEFINE(pthread_create, place_fails(call, "") ? EAGAIN : REAL(call))
 
@@ -192,7 +244,7 @@ static int writes_hole(int file, const char *bytes, size_t count, off_t start) {
          syscall(SYS_pwrite64, file, bytes, 1, start + count - 1) == 1 && !punch(file, start, count);
 }
 
-DEFINE(pwrite, OPENED(a, EIO) ? -1 : writes_hole(a, (char *)b, c, d) ? c : REAL(call))
+DEFINE(pwrite, OPENED(a, EIO) ? -1 : wrote(writes_hole(a, (char *)b, c, d) ? c : REAL(call), a, d))
 DEFINE(fallocate, OPENED(a, EIO) ? -1 : (int)b == FALLOC_FL_ZERO_RANGE ? punch(a, c, d) : REAL(call))
 DEFINE(posix_fallocate, OPENED(a, EIO) ? EIO : REAL(call))
 
