@@ -24,6 +24,7 @@ struct PendingRead {
   var operation: UInt64
   var index: LogIndex
   let beganOnLeader: Bool
+  let beganAt: UInt64
 }
 
 /// One simulated member: a Raft core, a state machine, a watch hub, a disk and a clock.
@@ -85,6 +86,10 @@ final class Node {
   var leaderLast: (term: Term, last: LogIndex) = (0, 0)
   /// On a leader: ticks since each peer was heard, by slot.
   var silence: [Int] = []
+  /// When each peer's last response to a heartbeat has arrived.
+  var echoedAt: [MemberID: UInt64] = [:]
+  /// When it has last applied a membership change.
+  var reconfiguredAt: UInt64 = 0
 
   init(slot: Int, id: MemberID, machine: SimulatedMachine, store: StoreImage) {
     self.slot = slot

@@ -130,7 +130,8 @@ extension World {
     let id = node.makeRequestID()
     oracle.reads[id] = committed ?? oracle.ruledCommit
     node.reads[id] = PendingRead(
-      client: client, operation: operation, index: 0, beganOnLeader: node.core?.role == .leader)
+      client: client, operation: operation, index: 0, beganOnLeader: node.core?.role == .leader,
+      beganAt: now)
     trace.note(now, "client \(client) reads at \(node.id)")
     if plant == .readWithoutQuorum, let core = node.core, core.role == .leader {
       try confirm(.init(context: id.bigEndianBytes, index: core.commit), on: node)
@@ -152,6 +153,7 @@ extension World {
     // A message that the network repeated is not the core's doing.
     guard var read = node.reads.removeValue(forKey: id) else { return }
     try oracle.checkRead(id: id, index: state.index, node: node)
+    try oracle.checkQuorum(of: read, on: node)
     read.index = state.index
     node.confirmedReads.append(read)
     enqueueRead(node)
@@ -231,7 +233,8 @@ extension World {
       let id = node.makeRequestID()
       oracle.reads[id] = oracle.ruledCommit
       node.reads[id] = PendingRead(
-        client: client, operation: operation, index: 0, beganOnLeader: node.core?.role == .leader)
+        client: client, operation: operation, index: 0, beganOnLeader: node.core?.role == .leader,
+        beganAt: now)
       keepAlivesToProve[operation << 8 | UInt64(client)] = lease
       if node.core?.readIndex(context: id.bigEndianBytes) != true {
         node.reads[id] = nil

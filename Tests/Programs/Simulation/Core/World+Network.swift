@@ -65,8 +65,13 @@ extension World {
     if let slot = slot(of: message.from), message.kind != .readIndex, message.kind != .proposal {
       node.silence[slot] = 0
     }
-    let message = plantDelivery(message, to: node)
+    if message.kind == .heartbeatResponse { node.echoedAt[message.from] = now }
+    let (message, commit) = (plantDelivery(message, to: node), core.commit)
     node.core?.step(message)
+    if message.kind == .append {
+      plantAfterAppend(message, on: node)
+      try oracle.checkCommit(after: message, on: node, before: commit)
+    }
     if message.kind == .preVote || message.kind == .vote {
       try checkVoteRequest(message, node, before)
     }

@@ -68,12 +68,31 @@ extension World {
   }
 
   func plantDelivery(_ message: Message, to node: Node) -> Message {
-    guard plant == .readIDReuse, message.kind == .heartbeatResponse, !message.context.isEmpty,
-      let newest = planted.rounds[node.id]
-    else { return message }
+    guard message.kind == .heartbeatResponse, !message.context.isEmpty else { return message }
     var message = message
-    message.context = newest
+    switch plant {
+    case .readIDReuse: message.context = planted.rounds[node.id] ?? message.context
+    case .learnerConfirmsRead:
+      // Beside an even number of voters, a learner's response is worth as much as a voter's.
+      let members = node.machine.membership.confState
+      guard members.learners.contains(message.from), members.voters.count.isMultiple(of: 2) else {
+        break
+      }
+      message.from = members.voters.first { $0 != node.id } ?? message.from
+    default: break
+    }
     return message
+  }
+
+  /// A heartbeat makes the follower commit what the append has not checked.
+  func plantAfterAppend(_ append: Message, on node: Node) {
+    guard plant == .commitBeyondAppend, let core = node.core, core.term == append.term,
+      core.log.term(at: append.index) == append.logTerm
+    else { return }
+    node.core?.step(
+      Message(
+        kind: .heartbeat, to: node.id, from: append.from, term: append.term,
+        commit: min(append.commit, core.log.lastIndex)))
   }
 
   /// A quorum has it: that is taken for a commit even if the entry is of an older term.

@@ -68,7 +68,7 @@ extension World {
       }
     }
     if let change = node.output.configurationChange {
-      node.configurationChangedAt = entry.index
+      (node.configurationChangedAt, node.reconfiguredAt) = (entry.index, now)
       // A snapshot that was accepted meanwhile has brought a newer configuration.
       if let core = node.core, entry.index > core.log.baseIndex {
         node.core?.applyConfChange(plantedChange(change, on: node))

@@ -124,6 +124,26 @@ extension Oracle {
     ruledCommit = core.commit
   }
 
+  /// An append proves nothing about the entries behind its last one (Raft, figure 2). They rarely
+  /// differ from the leader's, so the rule is checked instead of its consequence.
+  func checkCommit(after append: Message, on node: Node, before: LogIndex) throws(Violation) {
+    let (last, commit) = (append.index + LogIndex(append.entries.count), node.core?.commit ?? 0)
+    try require(
+      commit <= max(before, last), .commitRule,
+      "\(node.id) commits \(commit) after an append that ends at \(last)")
+  }
+
+  /// A leader confirms a read only after a majority of the voters has answered a heartbeat. A read
+  /// without one is rarely stale, so here too the rule is checked.
+  func checkQuorum(of read: PendingRead, on node: Node) throws(Violation) {
+    guard read.beganOnLeader, node.reconfiguredAt < read.beganAt else { return }
+    let voters = node.machine.membership.confState.voters
+    let heard = voters.filter { $0 == node.id || node.echoedAt[$0] ?? 0 >= read.beganAt }
+    try require(
+      heard.count > voters.count / 2, .linearizableRead,
+      "leader \(node.id) confirms a read with \(heard) of the voters \(voters)")
+  }
+
   // MARK: - Messages
 
   /// A message really leaves a member.

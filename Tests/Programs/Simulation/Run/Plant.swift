@@ -15,6 +15,10 @@ public enum Plant: String, CaseIterable, Sendable {
   case hardStateLostOnTruncation
   /// The leader counts a learner's acknowledgements.
   case learnerCounted
+  /// The leader counts a learner in the quorum of a read.
+  case learnerConfirmsRead
+  /// A follower commits entries behind the last one that an append has checked.
+  case commitBeyondAppend
   /// A second membership change is accepted while the first waits.
   case twoChangesInFlight
   /// Watchers go on behind a received snapshot without what it skipped.

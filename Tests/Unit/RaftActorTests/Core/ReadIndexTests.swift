@@ -36,6 +36,20 @@ import Testing
     #expect(group.readStates[1]?.map(\.index) == [1])
   }
 
+  @Test func aLearnerDoesNotCountInTheQuorum() {
+    var group = CoreGroup([])
+    for id: MemberID in 1...3 { group.add(id, members: [1, 2], learners: [3]) }
+    group.elect(1)
+    group.drops = { $0.from == 2 }
+    _ = group.with(1) { $0.readIndex(context: [1]) }
+    group.settle()
+    #expect(group.sent.last { $0.from == 3 }?.context == ReadQueue.encode(1))
+    #expect(group.readStates[1, default: []].isEmpty)
+    group.drops = { _ in false }
+    group.tick(1)
+    #expect(group.readStates[1]?.map(\.context) == [[1]])
+  }
+
   @Test func deposedLeaderConfirmsNothing() {
     var group = CoreGroup([1, 2, 3])
     group.elect(1)

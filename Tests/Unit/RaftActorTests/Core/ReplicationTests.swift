@@ -17,6 +17,16 @@ import Testing
     #expect(log.capacity <= 1000 && copies.count == 200)
   }
 
+  @Test(arguments: [0, 1]) func aFollowerCommitsOnlyWhatAnAppendHasChecked(count: Int) {
+    var core = makeCore(
+      2, members: [1, 2, 3], hardState: HardState(term: 1), entries: log(1, 1, 1))
+    let entries = Array(log(1, 1).dropFirst().prefix(count))
+    core.step(
+      Message(
+        kind: .append, to: 2, from: 1, term: 2, logTerm: 1, index: 1, entries: entries, commit: 3))
+    #expect(core.commit == 1 + LogIndex(count) && core.log.lastIndex == 3)
+  }
+
   @Test func proposalsOfOneTurnShareOneAppendAndCommitIsToldAtOnce() {
     var group = CoreGroup([1, 2, 3])
     group.elect(1)
