@@ -262,15 +262,23 @@ struct IntegrityTests {
     let store = try Fixture()
     try store.flip("value 5.", in: store.tree)
     try store.flip("value 200.", in: store.values)
+    let (damaged, dead): ([Int64], [Int64]) = ([5, 200], [10, 20, 30])
     do {
       let backend = try store.open()
+      func remove(_ revisions: [Int64]) throws {
+        var batch = WriteBatch()
+        for main in revisions { batch.removeRecord(Revision(main: main)) }
+        try backend.commit(batch, consistentIndex: 7, term: 2)
+      }
+      try remove(dead)
       try backend.defragment()
-      #expect(isDamage { try backend.makeReadView().record(at: Revision(main: 5)) })
-      var batch = WriteBatch()
-      for main: Int64 in [5, 200] { batch.removeRecord(Revision(main: main)) }
-      try backend.commit(batch, consistentIndex: 7, term: 2)
+      #expect(try !FileSystem.exists(store.values), "the values have not moved")
+      for main in damaged {
+        #expect(isDamage { try backend.makeReadView().record(at: Revision(main: main)) })
+      }
+      try remove(damaged)
     }
-    #expect(try contents(store.open()).count == store.written.count - 2)
+    #expect(try contents(store.open()).count == store.written.count - damaged.count - dead.count)
   }
 
   // MARK: - Older formats

@@ -57,6 +57,42 @@ private func failure(_ body: () throws -> Void) -> AuthTokenOptions.Failure? {
   }
 }
 
+private func state() -> AuthState { AuthState(isEnabled: true, revision: 5, users: [], roles: []) }
+
+private func authenticator(
+  _ provider: ServerAuth.Provider, _ shared: SharedTokens, names: Bool = false
+) throws -> Authenticator {
+  Authenticator(
+    ServerAuth(
+      provider: provider, tokens: shared, workers: try PasswordWorkers(count: 1), bcryptCost: 4,
+      usesCertificateNames: names))
+}
+
+/// A token's parts with one thing spoilt: a part is missing, repeated, emptied, shortened at either
+/// end or lengthened, or one of its bytes is changed.
+private func neighbours(of parts: [Bytes]) -> [[Bytes]] {
+  parts.enumerated().flatMap { position, part in
+    var replacements: [[Bytes]] = [[], [part, part], [part + [0]], [Bytes(part.dropFirst())]]
+    for index in part.indices {
+      var changed = part
+      changed[index] ^= 1 << (index % 6)
+      replacements += [[Bytes(part[..<index])], [changed]]
+    }
+    return replacements.map { [Bytes](parts[..<position]) + $0 + parts[(position + 1)...] }
+  }
+}
+
+private func encode(_ bytes: Bytes) -> String {
+  Data(bytes).base64EncodedString().replacing("+", with: "-").replacing("/", with: "_")
+    .filter { $0 != "=" }
+}
+
+private func decode(_ text: Substring) -> Bytes {
+  let padding = String(repeating: "=", count: (4 - text.count % 4) % 4)
+  let standard = String(text).replacing("-", with: "+").replacing("_", with: "/") + padding
+  return Bytes(Data(base64Encoded: standard) ?? Data())
+}
+
 @Suite struct JSONWebTokenTests {
   private let now: Int64 = 2_000_000_000
 
@@ -87,17 +123,42 @@ private func failure(_ body: () throws -> Void) -> AuthTokenOptions.Failure? {
     let sample = try #require(TokenSamples.tokens[method.rawValue])
     #expect(
       tokens.verify(sample, now: now)?.caller == AuthCaller(username: "alice", revision: 7))
-    // One letter in the middle of each part.
-    for part in 0..<3 {
-      var parts = sample.split(separator: ".").map { Array($0.utf8) }
-      let middle = parts[part].count / 2
-      parts[part][middle] = parts[part][middle] == 0x41 ? 0x42 : 0x41
-      let forged = parts.map { String(decoding: $0, as: UTF8.self) }.joined(separator: ".")
-      #expect(tokens.verify(forged, now: now) == nil)
-    }
     for other in TokenSamples.tokens where other.key != method.rawValue {
       #expect(tokens.verify(other.value, now: now) == nil)
     }
+  }
+
+  /// The valid token is accepted first, so that no cache can vouch for its neighbours.
+  @Test(arguments: JWTMethod.allCases) func noNeighbourOfATokenLogsIn(_ method: JWTMethod) throws {
+    let folder = try KeyFolder()
+    let (publicKey, privateKey) = keys(method)
+    let tokens = try folder.tokens(method, publicKey: publicKey, privateKey: privateKey)
+    var some = try authenticator(.jwt(tokens), SharedTokens(ttl: .nanoseconds(1)))
+    func logsIn(_ parts: [Bytes]) -> Bool {
+      let token = parts.map(encode).joined(separator: ".")
+      return (try? some.caller(Credentials(token: token), state: state(), applied: 0, now: 0))
+        != nil
+    }
+    let valid = try #require(TokenSamples.tokens[method.rawValue]).split(separator: ".").map(decode)
+    #expect(logsIn(valid))
+    #expect(neighbours(of: valid).filter(logsIn) == [])
+  }
+
+  @Test(arguments: [
+    ("HS256", #""revision":7,"nbf":2000000000,"exp":2000000001"#, true),
+    ("HS256", #""revision":7,"nbf":2000000001"#, false),
+    ("HS256", #""revision":7,"exp":2000000000"#, false),
+    ("HS256", #""revision":-1"#, false), ("HS256", #""revision":1e19"#, false),
+    ("HS256", #""exp":2000000001"#, false),
+    ("HS384", #""revision":7"#, false), ("none", #""revision":7"#, false),
+  ])
+  func aRightSignatureIsNotEnough(algorithm: String, claims: String, isAccepted: Bool) throws {
+    let tokens = try KeyFolder().tokens(.hs256, privateKey: TokenSamples.secret)
+    let text = [#"{"alg":"\#(algorithm)"}"#, #"{"username":"root",\#(claims)}"#]
+      .map { encode(Bytes($0.utf8)) }.joined(separator: ".")
+    let signature = JWTMethod.hs256.authenticate(
+      Bytes(text.utf8), secret: Bytes(TokenSamples.secret.utf8))
+    #expect((tokens.verify(text + "." + encode(signature), now: now) != nil) == isAccepted)
   }
 
   @Test func nothingElseIsAToken() throws {
@@ -192,17 +253,18 @@ private func failure(_ body: () throws -> Void) -> AuthTokenOptions.Failure? {
 }
 
 @Suite struct AuthenticatorTests {
-  private func state() -> AuthState {
-    AuthState(isEnabled: true, revision: 5, users: [], roles: [])
-  }
-
-  private func authenticator(
-    _ provider: ServerAuth.Provider, _ shared: SharedTokens, names: Bool = false
-  ) throws -> Authenticator {
-    Authenticator(
-      ServerAuth(
-        provider: provider, tokens: shared, workers: try PasswordWorkers(count: 1), bcryptCost: 4,
-        usesCertificateNames: names))
+  @Test func noNeighbourOfASimpleTokenLogsIn() throws {
+    let shared = SharedTokens(ttl: .nanoseconds(1_000))
+    shared.apply(.assigned(letters: "abcdEFGH", index: 200, user: "alice"), now: 0)
+    var some = try authenticator(.simple, shared)
+    func logsIn(_ parts: [Bytes]) -> Bool {
+      let token = parts.map { String(decoding: $0, as: UTF8.self) }.joined(separator: ".")
+      return (try? some.caller(Credentials(token: token), state: state(), applied: 9_999, now: 1))
+        != nil
+    }
+    let valid = [Bytes("abcdEFGH".utf8), Bytes("200".utf8)]
+    #expect(logsIn(valid))
+    #expect(neighbours(of: valid).filter(logsIn) == [])
   }
 
   @Test func aTokenCountsBeforeACertificate() throws {
