@@ -50,6 +50,7 @@ final class Proxy: @unchecked Sendable {
     callMetrics = GRPCMetrics(metrics, rpcs: GRPCMetrics.api, extensive: false)
     connectionCount = metrics.gauge(
       "apus_grpc_proxy_client_connections", "Open HTTP/2 connections of clients.")
+    options.memory.register(in: metrics)
     pages = ProxyPages(client: client, metrics: metrics, loop: loop)
     tunnels = HTTPTunnels(client: client, options: options, loop: loop)
   }

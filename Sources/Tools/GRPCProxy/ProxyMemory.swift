@@ -1,4 +1,5 @@
 import ApusBase
+import ApusObservability
 import ApusScheduling
 
 /// `--memory-budget`, of which requests and responses have one half each. Loop thread only.
@@ -20,6 +21,17 @@ final class ProxyMemory {
     responses = Budget(limit: bytes / 2)
     windows = Budget(limit: bytes / 16)
     completeEvents = Budget(limit: bytes / 16)
+  }
+
+  func register(in metrics: MetricsRegistry) {
+    let budgets = [
+      ["requests"]: requests, ["responses"]: responses, ["windows"]: windows,
+      ["events"]: completeEvents, ["waiting"]: wanted,
+    ]
+    metrics.computedGauges(
+      "apus_memory_budget_used_bytes", "The part of --memory-budget that each use holds.",
+      labels: ["use"]
+    ) { budgets.mapValues { Double($0.used) } }
   }
 
   /// One response may overdraw the budget, so that none is too large to be relayed.

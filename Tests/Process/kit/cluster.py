@@ -38,10 +38,18 @@ class Cluster:
         try:
             return self.start()
         except BaseException:
-            self.__exit__()
+            self._destroy()
             raise
 
-    def __exit__(self, *_):
+    def __exit__(self, failure=None, *_):
+        try:
+            if not failure:
+                for member in self.members:
+                    member.check_budgets()
+        finally:
+            self._destroy()
+
+    def _destroy(self):
         for member in self.members + self.former:
             if member.process and member.process.poll() is None:
                 member.process.send_signal(signal.SIGCONT)

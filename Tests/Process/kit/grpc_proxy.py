@@ -6,7 +6,8 @@ import socket
 import subprocess
 import tempfile
 
-from . import crashes, logs
+from . import budgets, crashes, logs
+from .client import get
 from .paths import PROGRAMS
 from .ports import free_ports
 from .waiting import until
@@ -28,11 +29,21 @@ class GRPCProxy:
         try:
             until(self._listens, 30, "listening proxy", despite=ConnectionError, interval=0.02)
         except BaseException:
-            self.__exit__()
+            self._destroy()
             raise
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, failure=None, *_):
+        try:
+            if not failure and self.kind == "apus":
+                budgets.check("proxy", self.metrics)
+        finally:
+            self._destroy()
+
+    def metrics(self):
+        return get(self.port, "/proxy/metrics", timeout=2)[1]
+
+    def _destroy(self):
         self.process.kill()
         self.process.wait()
         text = self.log_text()

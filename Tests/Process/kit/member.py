@@ -13,7 +13,7 @@ import subprocess
 import urllib.request
 import weakref
 
-from . import crashes
+from . import budgets, crashes
 from .paths import PROGRAMS
 from .waiting import poll, until
 
@@ -48,6 +48,12 @@ class Member:
         return self.process is not None and self.process.poll() is None
 
     @property
+    def is_serving(self):
+        """Whether it has become ready, and is not paused."""
+        return (self.running and self.ready_line in self.log_since_start()
+                and "\nState:\tT" not in pathlib.Path(f"/proc/{self.process.pid}/status").read_text())
+
+    @property
     def store_tree(self):
         return self.data / "member" / "store" / "store.lmdb"
 
@@ -72,6 +78,10 @@ class Member:
         """Runs before each restart and at the end of the cluster, so that every crash fails its test."""
         if self.process and self.started_as == "apus":
             crashes.check(self.name, self.log_since_start(), self.process)
+
+    def check_budgets(self):
+        if self.started_as == "apus" and self.is_serving:
+            budgets.check(self.name, lambda: self.metrics(timeout=2))
 
     def process_environment(self):
         """Almost none, as under a supervisor."""
@@ -157,14 +167,14 @@ class Member:
 
         until(is_logged, timeout, f"{text!r} from {self.name}", interval=0.02, details=lambda: self.log_text()[-3000:])
 
-    def metrics(self):
+    def metrics(self, timeout=10):
         """Its page of metrics. Over TLS nobody's certificate is looked at."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         flags = dict(itertools.pairwise(self.cluster.ctl_flags))
         if "--cert" in flags:
             context.load_cert_chain(flags["--cert"], flags["--key"])
-        with urllib.request.urlopen(f"{self.client_url}/metrics", timeout=10, context=context) as page:
+        with urllib.request.urlopen(f"{self.client_url}/metrics", timeout=timeout, context=context) as page:
             try:
                 return page.read().decode()
             except http.client.IncompleteRead as error:
@@ -181,9 +191,8 @@ class Member:
         """The index of the last entry that is `committed` or `applied`, or None if the member does not serve.
         Unlike `status`, this needs no login, and leaves no trace in the audit log."""
         with contextlib.suppress(OSError, http.client.HTTPException):
-            if self.running and self.ready_line in self.log_since_start():
-                is_paused = "\nState:\tT" in pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
-                return None if is_paused else self.metric(f"etcd_server_proposals_{stage}_total")
+            if self.is_serving:
+                return self.metric(f"etcd_server_proposals_{stage}_total")
         return None
 
     def status(self):

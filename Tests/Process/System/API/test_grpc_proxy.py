@@ -16,7 +16,7 @@ import urllib.request
 
 import grpc
 import pytest
-from kit import APUSCTL, BUILD, Cluster, Writer, free_ports, http2, name_server, until, users
+from kit import APUSCTL, BUILD, Cluster, Writer, budgets, free_ports, http2, name_server, until, users
 from kit.certificates import Authority
 from kit.client import get
 from kit.diagnosis import doctor
@@ -433,10 +433,14 @@ def test_a_stream_that_is_not_read_holds_up_no_other_and_loses_nothing(api, sing
         events, _ = watch(api, client, b"flood", timeout=120)
         revisions = [direct.put(b"flood", bytes(MIB), timeout=30).header.revision for _ in range(32)]
         assert client.get(b"flood", timeout=30).count == 1
+        until(lambda: "responses" in budgets.held(proxy.metrics()), what="memory for the stalled stream")
         seen: list[int] = []
         while len(seen) < len(revisions):
             seen += [event.kv.mod_revision for event in next(events).events]
         assert seen == revisions
+        # The stream stays open, and keeps only its wider window, which HTTP/2 cannot take back.
+        until(lambda: budgets.held(proxy.metrics()).keys() <= {"windows"}, what="return of the proxy's memory", details=proxy.metrics)
+        until(lambda: not budgets.held(single.members[0].metrics()), what="return of the member's memory")
 
 
 @pytest.mark.extended
