@@ -4,6 +4,7 @@ Each scenario runs on a fresh three-member cluster of either kind. What differs 
 sizes, times, Raft positions) is replaced by a name before the comparison.
 """
 
+import itertools
 import json
 import os
 import re
@@ -179,11 +180,11 @@ def test_watch_output(pair):
             cluster.ctl(*arguments, version=version, check=True)
         outputs = []
         for endpoint in cluster.endpoints:
-            done = subprocess.run(
-                ["timeout", "-s", "INT", "2", str(ETCDCTL[version]), "--endpoints", endpoint, "watch", "--prefix",
-                 "wk", "--prev-kv", "--rev", str(revision)],
-                capture_output=True, text=True, env={"PATH": "/usr/bin:/bin", "ETCDCTL_API": "3"}, check=False)
-            outputs.append(done.stdout)
+            command = ["timeout", "60", ETCDCTL[version], "--endpoints", endpoint, "watch", "--prefix", "wk", "--prev-kv", "--rev", str(revision)]
+            with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env={"PATH": "/usr/bin:/bin", "ETCDCTL_API": "3"}) as watch:
+                outputs.append("".join(itertools.takewhile(lambda line: line != "4\n", watch.stdout)))
+                assert watch.poll() is None, "the last event has not come"
+                watch.terminate()
         assert len(set(outputs)) == 1
         shown.append(outputs[0])
     assert shown[0] == shown[1]

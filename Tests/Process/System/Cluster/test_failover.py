@@ -130,17 +130,19 @@ def test_paused_leader_serves_nothing_stale(api):
 
 
 def test_member_far_behind_comes_back_through_a_snapshot(api):
-    with Cluster(flags=["--snapshot-count", "5000", "--snapshot-catchup-entries", "5000"]) as cluster:
+    with Cluster(flags=["--snapshot-count", "50", "--snapshot-catchup-entries", "50"]) as cluster:
         behind = cluster.followers()[0]
         behind.stop()
         others = [m for m in cluster.members if m is not behind]
         for member in others:
-            report = bench(member.endpoint, "put", "--key-space=7000", "--value-size=8", "--total=25000", "--streams=256")
-            assert report["results"]["put"]["count"] == 25_000, report
+            report = bench(member.endpoint, "put", "--key-space=700", "--value-size=8", "--total=500", "--streams=32")
+            assert report["results"]["put"]["count"] == 500, report
+        for member in others:
+            member.wait_snapshot(500)
         behind.start()
-        behind.wait_ready(30)
-        assert "applied snapshot" in behind.log_text()
-        assert "sent database snapshot" in "".join(m.log_text() for m in others)
+        behind.wait_ready()
+        behind.wait_log("applied snapshot")
+        until(lambda: any("sent database snapshot" in member.log_text() for member in others), what="report of the sender")
         expect_equal_hashes(api, cluster)
         # And the restored member survives a restart on its own data.
         behind.kill()

@@ -39,9 +39,8 @@ def test_certificates_and_users(kind, tmp_path):
             cluster.ctl(*command, check=True)
         user = ["--user", "root:word", "--target-leader"]
         assert bench(url, "put", "--total", "10", *access, *user)["results"]["put"]["count"] == 10
-        watched = bench(url, "watch", "--watchers", "3", "-d", "0.5", *access, *user)
-        # Up to 16 puts are answered after the end.
-        assert 0 <= watched["events"] - 3 * watched["results"]["put"]["count"] <= 48 and watched["watchers"] == 3
+        watched = bench(url, "watch", "--watchers", "3", "--total", "20", *access, *user)
+        assert (watched["results"]["put"]["count"], watched["events"], watched["watchers"]) == (20, 60, 3)
 
         for wrong, text in ((["--user", "root:no"], "authentication failed, invalid user ID or password"),
                             (["--user", "root"], "--user needs a password"),
@@ -49,7 +48,7 @@ def test_certificates_and_users(kind, tmp_path):
             done = run("put", "--total", "1", "-e", url, *access, *wrong)
             assert done.returncode != 0 and text in done.stdout + done.stderr, done
         for options in (["--insecure-skip-tls-verify"], []):
-            done = run("put", "-d", "0.3", "-e", url, *options)
+            done = run("put", "--total", "1", "-e", url, *options)
             assert done.returncode == 1 and "certificate" in done.stdout + done.stderr, done
 
 
