@@ -85,7 +85,8 @@ package actor MemberStart: ProtocolActor {
       }
       // A late founder gets the history from the others, who may have begun the backup by now.
       let isLate = peers.contains { peer in
-        peer.cluster == founders.clusterID && peer.members.contains { !$0.clientURLs.isEmpty }
+        peer.cluster == founders.clusterID
+          && (peer.history?.leader ?? 0 != 0 || peer.members.contains { !$0.clientURLs.isEmpty })
       }
       guard let obstacle, !isLate else { return founders }
       if obstacle == .backupHistory { throw StorageError(obstacle.explanation) }

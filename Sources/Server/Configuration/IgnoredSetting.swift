@@ -36,6 +36,8 @@ struct IgnoredSetting: Sendable {
     // Many published files misspell this key beside a CA, which demands certificates by itself.
     case ("client-cert-auth", _), ("peer-client-cert-auth", _): return !security.verifiesClients
     case ("auto-tls", _), ("peer-auto-tls", _): return security.isEmpty
+    case ("data-dir", .text(let path)?), ("wal-dir", .text(let path)?):
+      return Path.withoutTrailingSlashes(path) != Path.withoutTrailingSlashes(effective.text(flag))
     case ("listen-client-urls", .urls(let urls)?), ("listen-peer-urls", .urls(let urls)?):
       return urls.allSatisfy(\.usesTLS) && !effective.urls(flag).allSatisfy(\.usesTLS)
     default: return Self.guardedFlags.contains(flag)
@@ -56,7 +58,9 @@ extension IgnoredSetting {
     func letters(_ text: some StringProtocol) -> String {
       text.lowercased().filter { $0.isLetter || $0.isNumber }.replacing("directory", with: "dir")
     }
-    let written = letters(word)
+    // A key of a file may have been copied from the variables.
+    let written = letters(
+      word.hasPrefix("ETCD_") ? word.dropFirst("ETCD_".count) : word.dropFirst(0))
     let nearest = candidates.map { (name: $0, distance: Spelling.distance(written, letters($0))) }
       .min { $0.distance < $1.distance }
     guard let (name, distance) = nearest else { return nil }
@@ -67,10 +71,9 @@ extension IgnoredSetting {
   /// An unknown variable that looks like a flag's.
   init?(variable: String, text: String) {
     // Clients often have ETCD_CERTFILE and ETCD_KEYFILE. An https URL fails without the real ones.
-    guard
-      let flag = Self.intended(
-        by: variable.dropFirst("ETCD_".count), among: FlagTable.all.map(\.name)),
-      !["cert-file", "key-file"].contains(flag)
+    guard let flag = Self.intended(by: variable, among: FlagTable.all.map(\.name)),
+      !["cert-file", "key-file"].contains(flag),
+      !["ETCD_CLIENT_CA_FILE", "ETCD_CLIENT_CERT_PATH"].contains(variable)
     else { return nil }
     self.init(
       flag: flag, text: text,

@@ -7,7 +7,8 @@ public enum YAMLDocument {
   private static let mostNodes = 100_000
   private static let mostNesting = 100
 
-  /// The root of a text's first document; nil if there is none.
+  /// The root of a text's first document; nil if there is none. Keys in a second one are a mistake,
+  /// because they would be ignored.
   ///
   /// - Throws: ``YAMLError`` for the first mistake.
   public static func root(of text: String) throws(YAMLError) -> YAMLNode? {
@@ -17,15 +18,30 @@ public enum YAMLDocument {
     guard yaml_parser_initialize(&parser) == 1 else { throw .outOfMemory }
     defer { yaml_parser_delete(&parser) }
     var document = yaml_document_t()
-    let isLoaded = bytes.withUnsafeBufferPointer { bytes in
+    let (isLoaded, ignoredLine) = bytes.withUnsafeBufferPointer { bytes -> (Bool, Int?) in
       yaml_parser_set_input_string(&parser, bytes.baseAddress, bytes.count)
-      return yaml_parser_load(&parser, &document) == 1
+      guard yaml_parser_load(&parser, &document) == 1 else { return (false, nil) }
+      return (true, lineOfNextMapping(&parser))
     }
     guard isLoaded else { throw YAMLError(parser, in: bytes) }
     defer { yaml_document_delete(&document) }
+    if let ignoredLine {
+      throw YAMLError(
+        kind: .form, problem: "a second document would be ignored; remove the \"---\" before it",
+        line: ignoredLine, context: nil)
+    }
     guard yaml_document_get_root_node(&document) != nil else { return nil }
     var budget = mostNodes
     return try node(1, in: &document, nesting: 0, budget: &budget)
+  }
+
+  private static func lineOfNextMapping(_ parser: inout yaml_parser_t) -> Int? {
+    var document = yaml_document_t()
+    guard yaml_parser_load(&parser, &document) == 1 else { return nil }
+    defer { yaml_document_delete(&document) }
+    guard let root = yaml_document_get_root_node(&document)?.pointee, root.type == YAML_MAPPING_NODE
+    else { return nil }
+    return Int(root.start_mark.line) + 1
   }
 
   private static func node(

@@ -89,18 +89,18 @@ public struct SnapshotRestore {
       let backend = try member.currentStore(scratch: scratch)
       // Damage that the replay finds ends the process, whereas this falls back on the file.
       _ = try backend.hashBackend()
-      let committed = CommittedEntries(walDirectory: layout.wal, after: backend)
-      if let problem = committed.problem {
+      let rest = UnappliedEntries(walDirectory: layout.wal, after: backend)
+      if let problem = rest.problem {
         try losses.admit(
           "writes that are only in the WAL may be missing: \(problem)",
           remedy: "If the member has a --wal-dir, pass it to \"apusutl snapshot save FILE "
             + "--data-dir \(layout.path)\", and restore that file")
       }
       let store = try OfflineStore(backend: backend) { [console] in console.exit(with: $0) }
-      for entry in committed.entries { try store.apply(entry) }
+      for entry in rest.entries { try store.apply(entry) }
       var changes = store.takeUncommitted()
       changes.add(try overrides { store.revision })
-      log.info("restoring all that the member has committed", ("path", layout.member))
+      log.info("restoring all that the member has written", ("path", layout.member))
       _ = try SnapshotFile.export(from: try backend.makeReadView(), to: file, overrides: changes)
       return true
     } catch {

@@ -72,11 +72,23 @@ import Testing
     #expect(started.peerSecurity.verifiesClients)
   }
 
+  @Test func aVariableAsAKey() throws {
+    let reason = try refusal(named, file: "ETCD_AUTH_FILE: /x").reason
+    #expect(reason?.contains("write auth-file") == true)
+  }
+
+  @Test func anotherSpellingOfTheSameDirectory() throws {
+    #expect(try parsed(named, ["ETCD_DATA_DIR": "/d/"], file: "data-dir: /d").dataDirectory == "/d")
+  }
+
   @Test func misspeltVariables() throws {
     for name in ["ETCD_DATADIR", "ETCD_AUTHFILE", "ETCD_TRUSTED_CA_FILES", "ETCD_CONFIGFILE"] {
       #expect(try refusal([], [name: "/x"]).reason?.contains("\(name) is unknown") == true)
     }
-    let others = ["DATADIR", "CERTFILE", "CERT_DIR", "CA_FILE", "CONF_FILE", "LOG_DIR", "PORT"]
+    let others = [
+      "DATADIR", "CERTFILE", "CERT_DIR", "CA_FILE", "CONF_FILE", "LOG_DIR", "PORT",
+      "CLIENT_CA_FILE", "CLIENT_CERT_PATH",
+    ]
     let variables = Dictionary(uniqueKeysWithValues: others.map { ("ETCD_" + $0, "/x") })
     #expect(try parsed(["--data-dir=/x/a"], variables).dataDirectory == "/x/a")
   }

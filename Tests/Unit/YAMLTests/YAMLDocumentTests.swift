@@ -35,6 +35,12 @@ struct YAMLDocumentTests {
     #expect(root == nil || root?.scalar?.meaning == .null)
   }
 
+  @Test func keysOfASecondDocumentAreRefused() throws {
+    #expect(try YAMLDocument.root(of: "---\na: 1\n---\n")?["a"]?.text == "1")
+    let error = #expect(throws: YAMLError.self) { try YAMLDocument.root(of: "a: 1\n---\nb: 2") }
+    #expect(error?.line == 3)
+  }
+
   @Test func anAliasIsTheValueItNames() throws {
     let root = try YAMLDocument.root(of: "a: &x [1, 2]\nb: *x")
     #expect(root?["b"]?.sequence?.map(\.text) == ["1", "2"])

@@ -122,9 +122,13 @@ final class Writes {
     _ kind: Kind, _ message: UnsafeRawBufferPointer, id: UInt64, by caller: AuthCaller
   ) -> Bytes {
     assert(kind.schema?.isCanonical(message) ?? true, "etcd may read this \(kind) differently")
+    // Apus will then accept this login even if it is outdated, which an etcd does only if told so.
+    let outlastsChanges =
+      member.isUnderSpaceAlarm && member.storeStatus.rules.acceptsOutdatedLoginsUnderAlarm
+      && caller.revision >= member.storeStatus.auth.revision && !caller.isAnonymous
     return InternalRequestEnvelope.wrap(
       field: kind.rawValue, payload: message, requestID: id, username: caller.name.bytes,
-      authRevision: caller.revisionInLog(under: member.storeStatus.rules))
+      authRevision: outlastsChanges ? .max : caller.revisionInLog(under: member.storeStatus.rules))
   }
 
   private func checkSize(of write: Write) throws(EtcdError) {

@@ -13,6 +13,7 @@ package protocol CorruptionHost: IntegrityHost {
   var compactionHashes: [KeyValueHash] { get }
   /// See ``StoreStatus/dispute``.
   var dispute: Dispute? { get }
+  var hasKeys: Bool { get }
   /// The members for which the CORRUPT alarm is raised.
   var alarmed: [MemberID] { get }
   /// Proposes the CORRUPT alarm, unless it is raised for this member already.
@@ -76,10 +77,10 @@ package actor CorruptionChecker: ProtocolActor {
 
   /// The peers' hashes at one revision, between two of this member's own. The second of those follows
   /// a linearizable read. Returns nil if this member cannot hash its data.
-  private func survey(_ peers: [MemberRecord]) async throws
+  private func survey(_ peers: [MemberRecord], at revision: Int64 = 0) async throws
     -> (first: KeyValueHash, answers: [(MemberID, MemberHash)], second: MemberHash)?
   {
-    if let first = await host.hash(at: 0, linearizable: false)?.hash {
+    if let first = await host.hash(at: revision, linearizable: false)?.hash {
       let answers = try await hashes(of: peers, at: first.revision, isComputed: true)
       if let second = await host.hash(at: 0, linearizable: true) { return (first, answers, second) }
     }
@@ -124,11 +125,24 @@ package actor CorruptionChecker: ProtocolActor {
     let others = voters.filter { $0 != own }
     guard !others.isEmpty else { return true }
     let peers = await kin.peers().filter { others.contains($0.id) }
-    guard let (first, answers, second) = try await survey(peers) else { return false }
+    let hadKeys = host.hasKeys
+    guard var (first, answers, second) = try await survey(peers) else { return false }
+    // A peer that has refused what this member applied never reaches this member's revision.
+    let missing = peers.filter { peer in !answers.contains { $0.0 == peer.id } }
+    if let reached = try await hashes(of: missing, at: 0, isComputed: true).map(\.1.current).min(),
+      reached < first.revision
+    {
+      guard let earlier = try await survey(peers, at: reached) else { return false }
+      (first, answers, second) = earlier
+    }
     let comparable = answers.filter { $1.hash.compactRevision == first.compactRevision }
     let unequal = comparable.filter { $1.hash.hash != first.hash }
     var differing = answers.filter { $1.current > second.current }.map(\.0)
-    if differing.isEmpty { differing = try await lasting(unequal, of: peers, at: first.revision) }
+    // While etcd compacts a store without keys, its hash is wrong and changes (`len(keep) > 0` in
+    // `HashByRev` of mvcc/kvstore.go).
+    if differing.isEmpty, hadKeys, host.hasKeys {
+      differing = try await lasting(unequal, of: peers, at: first.revision)
+    }
     let revision = ("revision", second.current)
     guard differing.isEmpty else {
       log.error(
@@ -146,7 +160,7 @@ package actor CorruptionChecker: ProtocolActor {
       }
       return false
     }
-    guard unequal.isEmpty, comparable.count == others.count else { return false }
+    guard unequal.isEmpty, missing.isEmpty, comparable.count == others.count else { return false }
     let advice =
       dispute?.concernsUsers == true ? "; run \"apusctl doctor\" to compare users and roles" : ""
     log.info(
@@ -154,8 +168,7 @@ package actor CorruptionChecker: ProtocolActor {
     return true
   }
 
-  /// The peers that give the same answer after a pause. While an older etcd compacts a store without
-  /// keys, its hash is wrong and changes (`len(keep) > 0` in `HashByRev` of mvcc/kvstore.go).
+  /// The peers that give the same answer after a pause.
   private func lasting(
     _ answers: [(MemberID, MemberHash)], of peers: [MemberRecord], at revision: Int64
   ) async throws -> [MemberID] {

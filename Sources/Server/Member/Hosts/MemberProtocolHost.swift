@@ -112,6 +112,7 @@ extension MemberProtocolHost: PeerGuardHost {
 extension MemberProtocolHost: CorruptionHost {
   var compactionHashes: [KeyValueHash] { keyValueStore.status.compactionHashes }
   var dispute: Dispute? { keyValueStore.status.dispute }
+  var hasKeys: Bool { keyValueStore.status.keyCount > 0 }
   var alarmed: [MemberID] {
     keyValueStore.status.alarms.filter { $0.kind == .corrupt }.map(\.member)
   }

@@ -24,9 +24,12 @@ struct SnapshotBarrier {
     } catch {
       guard error.matches(.learnerUnsupported) else { throw error }
       // A learner refuses that read to clients, but makes it for this check.
-      _ = try await session.client.fetch(
-        Self.learnerCheck, named: Self.learnerCheck, at: endpoint, timeout: timeout
-      ).page.get()
+      let outcome = await session.client.fetch(
+        Self.learnerCheck, named: Self.learnerCheck, at: endpoint, timeout: timeout)
+      guard case .failure(let failure) = outcome.page else { return }
+      throw EtcdClientError(
+        .unavailable,
+        "it is a learner, which needs \(Self.learnerCheck) on this port to pass: \(failure)")
     }
   }
 

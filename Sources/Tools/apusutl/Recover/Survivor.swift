@@ -34,9 +34,9 @@ struct Survivor {
           + "save the store with \"apusutl snapshot save FILE --data-dir \(layout.path) "
           + "--accept-loss\", and restore that file")
     }
-    let rest = CommittedEntries(walDirectory: layout.wal, after: backend)
+    let rest = UnappliedEntries(walDirectory: layout.wal, after: backend)
     self.owner = owner
-    entries = rest.entries + rest.uncommitted
+    entries = rest.entries
     let stored = try StoreLoader.membership(
       backend: backend, position: wal?.snapshot ?? SnapshotMetadata())
     membership = entries.reduce(into: stored) { $0.follow($1, maxLearners: .max) }

@@ -29,21 +29,19 @@ struct OfflineSnapshot {
     }
   }
 
-  /// Adds the entries that only the member's WAL holds. The commit index on a disk lags behind the
-  /// acknowledged writes, so the entries beyond it count too.
+  /// Adds the entries that only the member's WAL holds.
   ///
   /// - Parameter problem: what is already known to be wrong with the directory.
   mutating func replay(_ walDirectory: String, problem: String? = nil, _ losses: LossPolicy) throws
   {
-    let rest = CommittedEntries(walDirectory: walDirectory, after: backend)
-    let entries = rest.entries + rest.uncommitted
-    let last = entries.last?.index ?? backend.progress.consistentIndex
+    let rest = UnappliedEntries(walDirectory: walDirectory, after: backend)
+    let last = rest.entries.last?.index ?? backend.progress.consistentIndex
     if let problem = rest.problem ?? problem {
       try losses.admit(
         "the snapshot ends at entry \(last) and may lack later writes: \(problem)",
         remedy: "If the member has a --wal-dir, pass it. Otherwise prefer another member")
     }
-    changes = try StoreLoader.replay(entries, on: backend) { [console] in
+    changes = try StoreLoader.replay(rest.entries, on: backend) { [console] in
       console.exit(with: $0)
     }
   }

@@ -3,13 +3,14 @@
 import re
 import signal
 import subprocess
+import threading
 
 import grpc
 import pytest
 from kit import PROGRAMS, Cluster, protos
 from kit.diagnosis import doctor
-from kit.swaps import ETCDS, minor_version, rpc, wait_for_version
-from kit.users import ROOT, enable, login, post
+from kit.swaps import ETCDS, compatible, minor_version, rpc, wait_for_version, wait_until_open
+from kit.users import ROOT, enable, jwt_flag, login, post
 
 from .mixed_clusters import until
 
@@ -135,3 +136,50 @@ def test_keys_that_differ_at_equal_revisions_raise_the_alarm():
         ours.signal(signal.SIGCONT)
         ours.wait_log("this member's keys differ", 40)
         until(lambda: "CORRUPT" in cluster.ctl("alarm", "list").stdout)
+
+
+def test_a_member_that_has_applied_more_raises_the_alarm_after_one_write(tmp_path):
+    """After its restart, etcd 3.5.1 refuses the outdated login that Apus accepts during an alarm."""
+    with Cluster(("etcd35", "etcd35", "apus"), flags=[*FLAGS, jwt_flag(tmp_path)]) as cluster:
+        *etcds, ours = cluster.members
+        wait_for_version(ours, "3.5")
+        for key in ("app/k", "other"):
+            cluster.ctl("put", key, "v", check=True)
+        fill_and_raise_alarm(cluster)
+        outdated = login(ours.endpoint)
+        rpc(ours, "Auth.RoleAdd", protos.load().rpc.AuthRoleAddRequest(name="new"), "rootpw")
+        for member in etcds:
+            member.stop()
+            member.start()
+            until(lambda member=member: has_secret(member), 60)
+        assert "old" in str(post(etcds[0], "kv/deleterange", outdated, key=b"app/k"))
+        rpc(etcds[0], "KV.DeleteRange", protos.load().rpc.DeleteRangeRequest(key=b"other"), "rootpw")
+        assert until(lambda: alarms(ours), 120) == {0}
+
+
+def test_etcd_repeats_the_deletions_that_have_raced_a_change_of_roles():
+    cluster = compatible(("apus",) * 3, "3.5")
+    cluster.flags = FLAGS
+    with cluster:
+        first, second, back = cluster.members
+        wait_for_version(first, "3.5")
+        keys = [b"app/%d" % number for number in range(20)]
+        for key in keys:
+            rpc(first, "KV.Put", protos.load().rpc.PutRequest(key=key))
+        fill_and_raise_alarm(cluster)
+        # The restart exports the alarm, with which etcd checks permissions from its start.
+        wait_until_open(back, "3.5")
+        back.stop()
+        back.start().wait_ready()
+        wait_until_open(back, "3.5")
+        back.stop()
+        until(lambda: has_secret(first), 60)
+        app, root = login(first.endpoint), login(first.endpoint, "root", "rootpw")
+        changes = threading.Thread(target=lambda: [post(second, "auth/role/add", root, name=f"r{number}") for number in range(40)])
+        changes.start()
+        kept = {key for key in keys if not post(first, "kv/deleterange", app, key=key).get("deleted")}
+        changes.join()
+        back.kind = "etcd35"
+        back.start()
+        found = until(lambda: rpc(back, "KV.Range", protos.load().rpc.RangeRequest(key=b"app/", range_end=b"app0"), "rootpw"), 60)
+        assert {pair.key for pair in found.kvs} == kept != set(keys)

@@ -7,6 +7,7 @@ import random
 import re
 import select
 import signal
+import socket
 import subprocess
 
 import pytest
@@ -283,3 +284,14 @@ def test_a_write_of_another_client_during_an_import_survives(api, tmp_path):
             store.ctl("quota", "remove", "a")
             assert b'line 201: "z" was changed by another client' in process.stderr.read()
         assert process.returncode == 1 and store.contents()[b"z"] == b"newer"
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_an_export_that_is_interrupted_before_its_first_key_is_not_imported(store, number):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        command = [APUSCTL, f"--endpoints=127.0.0.1:{silent.getsockname()[1]}", "--dial-timeout=60s", "export", ""]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, preexec_fn=lambda: signal.signal(number, signal.SIG_DFL)) as process:
+            with silent.accept()[0]:
+                process.send_signal(number)
+                assert process.wait(15) == -number
+            assert store.load(process.stdout.read(), code=3)

@@ -3,11 +3,10 @@ public import ApusStorage
 public import RaftActor
 public import StoreActor
 
-/// The committed entries that a stopped member's WAL holds and its store has not applied.
-public struct CommittedEntries {
+/// The entries that a stopped member's WAL holds and its store has not applied. The commit index on
+/// a disk lags behind the acknowledged writes, so those beyond it are included.
+public struct UnappliedEntries {
   public private(set) var entries: [Entry] = []
-  /// Later entries that are not known to be committed.
-  public private(set) var uncommitted: [Entry] = []
   /// Why the member may have had later entries: its WAL could not be used, or not to its end.
   public private(set) var problem: String?
 
@@ -33,10 +32,7 @@ public struct CommittedEntries {
       problem = problem ?? "the WAL does not belong to the store: \(reason)"
       return
     }
-    let membership = try StoreLoader.membership(backend: backend, position: recovered.snapshot)
-    let commit = recovered.lastCommitted(after: store.index, membership)
-    entries = recovered.entries.filter { $0.index > store.index && $0.index <= commit }
-    uncommitted = recovered.entries.filter { $0.index > commit }
+    entries = recovered.entries.filter { $0.index > store.index }
   }
 
   private mutating func recover(
