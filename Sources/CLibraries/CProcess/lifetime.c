@@ -51,6 +51,7 @@ pid_t apus_fork_witness(pid_t group) {
   sigemptyset(&awaited);
   sigaddset(&awaited, SIGINT);
   sigaddset(&awaited, SIGTERM);
-  while (sigwaitinfo(&awaited, NULL) < 0) {}
-  _exit(0);
+  int number;
+  while ((number = sigwaitinfo(&awaited, NULL)) < 0) {}
+  _exit(number);
 }

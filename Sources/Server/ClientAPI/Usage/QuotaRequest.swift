@@ -28,10 +28,11 @@ final class QuotaRequest {
   /// Nil if no quota, alarm or check of leases concerns the request. A failable initialiser would
   /// allocate before it finds that out.
   static func ifNeeded(
-    _ txn: Txn?, grantsLease: Bool, takesSpace: Bool, by caller: AuthCaller, at member: MemberView
+    _ txn: Txn?, grantsLease: Bool, takesSpace: Bool, checksLogin: Bool, by caller: AuthCaller,
+    at member: MemberView
   ) -> QuotaRequest? {
     let needsCatchUp =
-      takesSpace && member.isUnderSpaceAlarm || txn?.mayChangeQuotas == true
+      checksLogin || takesSpace && member.isUnderSpaceAlarm || txn?.mayChangeQuotas == true
       || txn?.needsLeaseCheck(for: caller, at: member) == true
     guard needsCatchUp || (txn != nil || grantsLease) && !member.quotas.isEmpty else { return nil }
     return QuotaRequest(

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusCompatibility
 import ApusHTTP
 import ApusObservability
 import ApusScheduling
@@ -75,7 +76,8 @@ final class Writes {
     else { return queue.fail(write, .refused(.memoryFull)) }
     if txn != nil || kind == .leaseGrant || member.isUnderSpaceAlarm {
       write.quota = QuotaRequest.ifNeeded(
-        txn, grantsLease: kind == .leaseGrant, takesSpace: takesSpace, by: caller, at: member)
+        txn, grantsLease: kind == .leaseGrant, takesSpace: takesSpace,
+        checksLogin: outlastsLogin(kind), by: caller, at: member)
     }
     let client = ClientIdentity(caller, call.connectionNumber)
     member.noteRequest(of: client)
@@ -122,13 +124,9 @@ final class Writes {
     _ kind: Kind, _ message: UnsafeRawBufferPointer, id: UInt64, by caller: AuthCaller
   ) -> Bytes {
     assert(kind.schema?.isCanonical(message) ?? true, "etcd may read this \(kind) differently")
-    // Apus will then accept this login even if it is outdated, which an etcd does only if told so.
-    let outlastsChanges =
-      member.isUnderSpaceAlarm && member.storeStatus.rules.acceptsOutdatedLoginsUnderAlarm
-      && caller.revision >= member.storeStatus.auth.revision && !caller.isAnonymous
     return InternalRequestEnvelope.wrap(
       field: kind.rawValue, payload: message, requestID: id, username: caller.name.bytes,
-      authRevision: outlastsChanges ? .max : caller.revisionInLog(under: member.storeStatus.rules))
+      authRevision: caller.revisionInLog(under: member.storeStatus.rules))
   }
 
   private func checkSize(of write: Write) throws(EtcdError) {
@@ -211,6 +209,14 @@ final class Writes {
     waiter.answer(.failure(member.timeoutCause.error(startedAt: write.time.start)))
   }
 
+  /// Whether Apus would apply this request even if users or roles changed meanwhile. An etcd may not,
+  /// unless the entry says so, and it says so only for a login that was checked after a catch-up.
+  private func outlastsLogin(_ kind: Kind) -> Bool {
+    member.isUnderSpaceAlarm && [.deleteRange, .txn, .leaseRevoke].contains(kind)
+      && member.storeStatus.auth.isEnabled
+      && member.storeStatus.rules.acceptsOutdatedLoginsUnderAlarm
+  }
+
   /// Reads the sizes of the write's keys, and checks its caller and the alarm as of that read.
   private func catchUp(_ write: Write) {
     guard let call = write.call else { return }
@@ -247,8 +253,12 @@ final class Writes {
   private func resubmit(_ write: Write, _ request: QuotaRequest) throws {
     // An entry names the revision of the users, and is refused if that is outdated.
     if case .request(let old) = try EntryPayload(write.bytes), let kind = old.kind {
+      var caller = request.caller
+      if outlastsLogin(kind), caller.revision >= member.storeStatus.auth.revision {
+        caller.revision = .max
+      }
       write.bytes = write.bytes[old.payload].withUnsafeBytes {
-        entry(kind, $0, id: write.id, by: request.caller)
+        entry(kind, $0, id: write.id, by: caller)
       }
       write.call?.remember(entry: write.bytes)
     }

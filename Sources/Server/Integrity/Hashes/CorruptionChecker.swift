@@ -130,9 +130,9 @@ package actor CorruptionChecker: ProtocolActor {
     // A peer that has refused what this member applied never reaches this member's revision.
     let missing = peers.filter { peer in !answers.contains { $0.0 == peer.id } }
     if let reached = try await hashes(of: missing, at: 0, isComputed: true).map(\.1.current).min(),
-      reached < first.revision
+      reached < first.revision, reached > first.compactRevision,
+      let earlier = try await survey(peers, at: reached)
     {
-      guard let earlier = try await survey(peers, at: reached) else { return false }
       (first, answers, second) = earlier
     }
     let comparable = answers.filter { $1.hash.compactRevision == first.compactRevision }

@@ -59,7 +59,7 @@ struct Guardian {
     while true {
       var status: Int32 = 0
       while case let process = waitpid(-1, &status, WNOHANG), process > 0 {
-        relay.noteEnd(of: process)
+        relay.noteEnd(of: process, status: status)
         guard isRunning, process == child else { continue }
         isRunning = false
         link.send(.ended, Int64(status))

@@ -15,7 +15,7 @@ struct SignalRelay {
 
   private let group: pid_t
   private var witness: pid_t
-  private var silentUntil = Instant.zero
+  private var witnessed: (end: Subprocess.End, until: Instant)?
   private var pending: (number: Int32, due: Instant)?
 
   /// - Parameter group: the process group in which the command starts.
@@ -28,16 +28,18 @@ struct SignalRelay {
     pending = (number, pending?.due ?? Instant.now + Self.delay)
   }
 
-  mutating func noteEnd(of process: pid_t) {
+  mutating func noteEnd(of process: pid_t, status: Int32) {
     guard process == witness else { return }
-    silentUntil = Instant.now + Self.memory
+    // It exits with the number of its signal.
+    witnessed = (Subprocess.End(waitStatus: status), Instant.now + Self.memory)
     witness = apus_fork_witness(group)
   }
 
   mutating func passOn(to command: pid_t) {
     guard let (number, due) = pending, Instant.now >= due else { return }
     pending = nil
+    let wasWitnessed = witnessed.map { $0.end == .exit(number) && due < $0.until } ?? false
     // A command that has left the group has missed what the witness got.
-    if due >= silentUntil || getpgid(command) != group { kill(command, number) }
+    if !wasWitnessed || getpgid(command) != group { kill(command, number) }
   }
 }
