@@ -1,7 +1,9 @@
+#define _GNU_SOURCE
 #include "apus_process.h"
 
 #include <errno.h>
 #include <signal.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -47,6 +49,8 @@ pid_t apus_fork_witness(pid_t group) {
     return child;
   }
   if (apus_set_parent_death_signal(SIGKILL) != 0 || getppid() != parent) _exit(0);
+  // Whoever signals the processes of this name has not signalled the group (program_invocation_name(3)).
+  memset(program_invocation_name, '-', strlen(program_invocation_name));
   sigset_t awaited;
   sigemptyset(&awaited);
   sigaddset(&awaited, SIGINT);

@@ -58,9 +58,8 @@ extension IgnoredSetting {
     func letters(_ text: some StringProtocol) -> String {
       text.lowercased().filter { $0.isLetter || $0.isNumber }.replacing("directory", with: "dir")
     }
-    // A key of a file may have been copied from the variables.
-    let written = letters(
-      word.hasPrefix("ETCD_") ? word.dropFirst("ETCD_".count) : word.dropFirst(0))
+    // Variables have this prefix, and so have the keys that were copied from them.
+    let written = letters(word.lowercased().trimmingPrefix("etcd_"))
     let nearest = candidates.map { (name: $0, distance: Spelling.distance(written, letters($0))) }
       .min { $0.distance < $1.distance }
     guard let (name, distance) = nearest else { return nil }

@@ -7,6 +7,8 @@ public import StoreActor
 /// a disk lags behind the acknowledged writes, so those beyond it are included.
 public struct UnappliedEntries {
   public private(set) var entries: [Entry] = []
+  /// Nil unless some of them are not known to be committed.
+  public private(set) var warning: String?
   /// Why the member may have had later entries: its WAL could not be used, or not to its end.
   public private(set) var problem: String?
 
@@ -33,6 +35,12 @@ public struct UnappliedEntries {
       return
     }
     entries = recovered.entries.filter { $0.index > store.index }
+    let membership = try StoreLoader.membership(backend: backend, position: recovered.snapshot)
+    let commit = recovered.lastCommitted(after: store.index, membership)
+    guard case let count = entries.count(where: { $0.index > commit }), count > 0 else { return }
+    warning =
+      "Warning: the last \(count) of the WAL's entries are included, but not known to be committed. "
+      + "If the cluster ran on without this member, it may have discarded them, so use another member"
   }
 
   private mutating func recover(

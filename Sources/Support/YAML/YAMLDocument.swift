@@ -37,11 +37,13 @@ public enum YAMLDocument {
 
   private static func lineOfNextMapping(_ parser: inout yaml_parser_t) -> Int? {
     var document = yaml_document_t()
-    guard yaml_parser_load(&parser, &document) == 1 else { return nil }
-    defer { yaml_document_delete(&document) }
-    guard let root = yaml_document_get_root_node(&document)?.pointee, root.type == YAML_MAPPING_NODE
-    else { return nil }
-    return Int(root.start_mark.line) + 1
+    while yaml_parser_load(&parser, &document) == 1 {
+      defer { yaml_document_delete(&document) }
+      guard let root = yaml_document_get_root_node(&document)?.pointee else { return nil }
+      if root.type == YAML_MAPPING_NODE { return Int(root.start_mark.line) + 1 }
+    }
+    // A document with a mistake may have keys too.
+    return Int(parser.problem_mark.line) + 1
   }
 
   private static func node(

@@ -96,6 +96,7 @@ public struct SnapshotRestore {
           remedy: "If the member has a --wal-dir, pass it to \"apusutl snapshot save FILE "
             + "--data-dir \(layout.path)\", and restore that file")
       }
+      if let warning = rest.warning { console.printError(warning) }
       let store = try OfflineStore(backend: backend) { [console] in console.exit(with: $0) }
       for entry in rest.entries { try store.apply(entry) }
       var changes = store.takeUncommitted()

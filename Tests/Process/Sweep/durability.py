@@ -18,6 +18,7 @@ EXCEPTIONS = [
     ("", r"/apus-replay-\w+/", "A replay begins again after a crash. Its result is synced after it has left this folder."),
     ("content", r"/repairs\.json(\.tmp)?$", "A power cut that loses it only allows a few more attempts to repair."),
     ("commit", r"/store\.lmdb\.tmp$", "The copy of a defragmentation is not in use before it is synced and renamed."),
+    ("deletion", r"/restore\.tmp/", "A restore that has failed deletes all that it has built."),
     ("link content", r"/wal/[^/]+\.wal$", "The store links a segment that is still written, and refers only to its synced part."),
     ("done name", r"/wal/\d+\.tmp$", "The spare segment is empty, and the next start makes another."),
 ]

@@ -37,8 +37,12 @@ struct YAMLDocumentTests {
 
   @Test func keysOfASecondDocumentAreRefused() throws {
     #expect(try YAMLDocument.root(of: "---\na: 1\n---\n")?["a"]?.text == "1")
-    let error = #expect(throws: YAMLError.self) { try YAMLDocument.root(of: "a: 1\n---\nb: 2") }
-    #expect(error?.line == 3)
+    for (rest, line) in [("b: 2", 3), ("---\nb: 2", 4), ("b: c: d", 3)] {
+      let error = #expect(throws: YAMLError.self) {
+        try YAMLDocument.root(of: "a: 1\n---\n" + rest)
+      }
+      #expect(error?.line == line)
+    }
   }
 
   @Test func anAliasIsTheValueItNames() throws {

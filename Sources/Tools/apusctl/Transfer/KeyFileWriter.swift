@@ -17,7 +17,7 @@ struct KeyFileWriter {
   init(_ console: Console) {
     self.console = console
     guard !console.isOutputTerminal else { return }
-    for number in [SIGINT, SIGTERM] {
+    for number in [SIGHUP, SIGINT, SIGTERM] {
       let previous = signal(number) { number in
         _ = ("{" as StaticString).withUTF8Buffer { Glibc.write(STDOUT_FILENO, $0.baseAddress, 1) }
         signal(number, SIG_DFL)

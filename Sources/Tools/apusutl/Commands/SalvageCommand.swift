@@ -13,7 +13,7 @@ enum SalvageCommand {
     "salvage", "<filename> --data-dir {dir}",
     "Saves everything that is readable in a damaged member as a snapshot",
     details:
-      "Reads the store of a stopped member past any damage, adds the committed entries of its\n"
+      "Reads the store of a stopped member past any damage, adds the entries of its\n"
       + "WAL, and lists what cannot be read. It fills gaps from the member's export for etcd.\n"
       + "A key whose value is still lost is deleted in the snapshot. The data directory is not\n"
       + "changed. Use the file with snapshot restore.",

@@ -41,6 +41,7 @@ struct OfflineSnapshot {
         "the snapshot ends at entry \(last) and may lack later writes: \(problem)",
         remedy: "If the member has a --wal-dir, pass it. Otherwise prefer another member")
     }
+    if let warning = rest.warning { console.printError(warning) }
     changes = try StoreLoader.replay(rest.entries, on: backend) { [console] in
       console.exit(with: $0)
     }

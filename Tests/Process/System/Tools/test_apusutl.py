@@ -331,7 +331,8 @@ def test_a_snapshot_has_the_writes_beyond_the_stored_commit_index(api, tmp_path)
             leader.kill()
             call.cancel()
         # On its disk, this looks like a write that was acknowledged just before the crash.
-        ours("snapshot", "save", tmp_path / "saved.db", "--data-dir", leader.data)
+        code, _, error = run(APUSUTL, "snapshot", "save", tmp_path / "saved.db", "--data-dir", leader.data)
+        assert code == 0 and "not known to be committed" in error
     with restored(APUSUTL, tmp_path / "saved.db", "apus") as cluster:
         assert cluster.ctl("get", "last").stdout == "last\nwrite\n"
 
