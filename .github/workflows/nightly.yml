@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [faults, extended, proxy, upgrade, helm, systemd, production, procedures, seeds, simulation, fuzz, soak, thread, address]
+        part: [faults, extended, proxy, upgrade, helm, systemd, production, procedures, seeds, simulation, fuzz, soak, thread, address, mutants]
     runs-on: ubuntu-latest
     timeout-minutes: 240
     env:

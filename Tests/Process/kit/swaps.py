@@ -138,3 +138,9 @@ class Traffic(Background):
         # A request that has timed out may still take effect, and a compaction may still be running.
         until(lambda: len({self._ask(member, "Maintenance.HashKV", self.messages.HashKVRequest()).hash for member in members}) == 1,
               PATIENCE, "equal hashes")
+
+
+def checks_during_alarms(kind):
+    """etcd#22386"""
+    printed = subprocess.run([PROGRAMS[kind], "--version"], capture_output=True, text=True, check=True).stdout
+    return tuple(map(int, re.search(r"Version: (\d+)\.(\d+)\.(\d+)", printed).groups())) >= (3, 5, 36)

@@ -438,8 +438,8 @@ def test_a_stream_that_is_not_read_holds_up_no_other_and_loses_nothing(api, sing
         while len(seen) < len(revisions):
             seen += [event.kv.mod_revision for event in next(events).events]
         assert seen == revisions
-        # The stream stays open, and keeps only its wider window, which HTTP/2 cannot take back.
-        until(lambda: budgets.held(proxy.metrics()).keys() <= {"windows"}, what="return of the proxy's memory", details=proxy.metrics)
+        # The stream stays open, and keeps only its request and its wider window, which HTTP/2 cannot take back.
+        until(lambda: budgets.held(proxy.metrics()).keys() <= {"requests", "windows"}, what="return of the proxy's memory")
         until(lambda: not budgets.held(single.members[0].metrics()), what="return of the member's memory")
 
 

@@ -139,16 +139,20 @@ def test_the_simple_token_of_an_active_client_stays_valid_at_all_members(api):
 
 @pytest.mark.parametrize("obstacle", ["token", extended("compaction")])
 def test_a_watch_that_no_other_member_would_accept_waits_for_its_own(api, obstacle):
-    with Cluster(flags=["--bcrypt-cost=4"]) as cluster, GRPCProxy(cluster.endpoints) as proxy, contextlib.ExitStack() as stack:
+    flags = ["--bcrypt-cost=4", *["--auth-token-ttl=4"] * (obstacle == "token")]
+    with Cluster(flags=flags) as cluster, GRPCProxy(cluster.endpoints) as proxy, contextlib.ExitStack() as stack:
         def ctl(*words):
-            cluster.ctl(*users.ROOT, *words, endpoints=[leader.endpoint], stdin="new\n", check=True)
+            cluster.ctl(*users.ROOT, *words, endpoints=[leader.endpoint], check=True)
 
         leader, member = cluster.leader(), cluster.followers()[0]
         client = client_at(api, stack, proxy, id_of(member))
         users.enable(cluster)
         events, _ = watch(api, client, b"app/k", metadata=[("token", users.login(member.endpoint))], timeout=60)
-        for words in ["user passwd app --interactive=false"] if obstacle == "token" else ["put a v", "put a v", "compaction 3"]:
-            ctl(*words.split())
+        if obstacle == "token":
+            time.sleep(5)  # It expires.
+        else:
+            for words in ["put a v", "put a v", "compaction 3"]:
+                ctl(*words.split())
         member.signal(signal.SIGSTOP)
         proxy.wait_log("member fails health checks")
         time.sleep(1.5)

@@ -4,6 +4,7 @@ import concurrent.futures
 import json
 import shutil
 import subprocess
+import time
 
 import grpc
 import pytest
@@ -105,6 +106,10 @@ def killed(tmp_path_factory):
         member.flags = ["--backend-batch-interval=1h"]
         member.start().wait_ready()
         cluster.ctl("put", "k", "last write", check=True)
+        # Above the synced mark, which is written at most every 100 ms, a cut is a torn tail.
+        time.sleep(0.2)
+        cluster.ctl("put", "mark", "", check=True)
+        cluster.ctl("put", "mark", "", check=True)
         member.kill()
         subprocess.run(["cp", "-a", "--sparse=always", member.data, data], check=True)
     return data

@@ -155,13 +155,13 @@ def test_an_unknown_part_and_a_second_run_are_refused(clone):
         clone.release([part("helm")])
 
 
-def test_the_parts_have_every_fault_and_fit_into_about_five_hours():
+def test_the_parts_have_every_fault_and_fit_into_about_six_hours():
     parts = catalogue.parts(seed=1)
     names = {each.name for each in parts}
     assert len(names) == len(parts)
     assert names >= {f"faults.{name}" for name in scenarios.ALL} | {name for each in parts for name in each.needs}
     assert sum(name.startswith("faults.") for name in names) == len(matrix.plan(20))
-    assert expected_minutes(parts, cores=2) < 5.5 * 60
+    assert expected_minutes(parts, cores=2) < 6.5 * 60
 
 
 def test_the_nightly_workflow_has_every_part():

@@ -1,27 +1,19 @@
 """Requests that some releases of etcd apply and others refuse. Apus refuses them, and notices if an etcd has not."""
 
-import re
 import signal
-import subprocess
 import threading
 
 import grpc
 import pytest
-from kit import PROGRAMS, Cluster, protos
+from kit import Cluster, protos
 from kit.diagnosis import doctor
-from kit.swaps import ETCDS, compatible, minor_version, rpc, wait_for_version, wait_until_open
+from kit.swaps import ETCDS, checks_during_alarms, compatible, minor_version, rpc, wait_for_version, wait_until_open
 from kit.users import ROOT, enable, jwt_flag, login, post
 
 from .mixed_clusters import until
 
 DISPUTED = "releases of etcd apply this entry differently"
 FLAGS = ["--bcrypt-cost=4"]
-
-
-def checks_during_alarms(kind):
-    """etcd#22386"""
-    printed = subprocess.run([PROGRAMS[kind], "--version"], capture_output=True, text=True, check=True).stdout
-    return tuple(map(int, re.search(r"Version: (\d+)\.(\d+)\.(\d+)", printed).groups())) >= (3, 5, 36)
 
 
 def fill_and_raise_alarm(cluster):

@@ -8,6 +8,7 @@ import random
 import grpc
 import pytest
 from kit import RELEASES, Cluster, open_channel, protos
+from kit.swaps import checks_during_alarms
 
 from .mixed_clusters import until
 
@@ -46,6 +47,7 @@ class Client:
 
     def __init__(self, api, member):
         self.api, self.kind = api, member.kind
+        self.checks_during_alarms = self.kind == "apus" or checks_during_alarms(self.kind)
         self.channel = open_channel(member.endpoint)
         self.kv, self.lease, self.auth, self.maintenance = (
             getattr(api.grpc, name + "Stub")(self.channel) for name in ("KV", "Lease", "Auth", "Maintenance"))
@@ -90,7 +92,7 @@ class Run:
         self.random = random.Random(seed)
         self.clients = [Client(self.api, member) for member in cluster.members]
         self.tokens, self.history = {}, []
-        self.has_users = False
+        self.has_users, self.alarms = False, set()
 
     def login(self, user):
         """A token, which is good at all members; none while users are switched off, or for nobody."""
@@ -173,6 +175,9 @@ class Run:
     def step(self):
         client = self.random.choice(self.clients)
         user = self.random.choice(["root", "root", *NAMES, None])
+        if self.alarms and not client.checks_during_alarms:
+            # That etcd would apply a forbidden request, which Apus refuses: see test_mixed_disputes.py.
+            user = "root"
         token = self.login(user)
         if client.kind != "apus" and self.random.random() < .02:
             # A name that is no UTF-8, which members of etcd take.
@@ -197,6 +202,9 @@ class Run:
         if outcome == "OK" and call in (client.auth.AuthEnable, client.auth.AuthDisable):
             self.has_users = call == client.auth.AuthEnable
             self.tokens = {}
+        if outcome == "OK" and call == client.maintenance.Alarm:
+            change = self.alarms.add if message.action == message.ACTIVATE else self.alarms.discard
+            change((message.memberID, message.alarm))
         self.history.append(f"{client.kind} {user} {getattr(call, '_method', call)} {message!r}: {outcome}")
 
     def told(self):

@@ -4,7 +4,6 @@ import gzip
 import json
 import os
 import pathlib
-import resource
 import signal
 import socket
 import subprocess
@@ -18,9 +17,9 @@ APUS = str(PROGRAMS["apus"])
 ENVIRONMENT = {"PATH": "/usr/bin:/bin"}
 
 
-def run(*arguments, environment=ENVIRONMENT, timeout=20, **more):
+def run(*arguments, environment=ENVIRONMENT, timeout=20, prefix=(), **more):
     """A member that is expected to end by itself."""
-    done = subprocess.run([APUS, *map(str, arguments)], capture_output=True, text=True, timeout=timeout,
+    done = subprocess.run([*prefix, APUS, *map(str, arguments)], capture_output=True, text=True, timeout=timeout,
                           env=environment, **more, check=False)
     crashes.check("apus", done.stderr)
     return done
@@ -262,8 +261,7 @@ def test_port_and_address_and_descriptors(tmp_path):
     foreign = [word.replace("127.0.0.1", "203.0.113.9") for word in flags(tmp_path, "n2")]
     done = run(*foreign)
     assert done.returncode == 1 and "203.0.113.9" in done.stderr and "assign requested address" in done.stderr
-    few = lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (100, 100))
-    done = run(*flags(tmp_path, "n3"), preexec_fn=few)
+    done = run(*flags(tmp_path, "n3"), prefix=["prlimit", "--nofile=100"])
     assert done.returncode == 1
     assert reason(done)[1].startswith("file descriptor limit of etcd process is too low; please set higher")
 

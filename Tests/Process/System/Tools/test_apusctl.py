@@ -175,10 +175,9 @@ def follow(program, cluster, *arguments, ending):
     """What a watch has printed once its output matches the pattern `ending`, and its exit code after Ctrl-C."""
     with tempfile.NamedTemporaryFile() as file:
         printed = pathlib.Path(file.name).read_bytes
-        process = subprocess.Popen([str(program), "--endpoints", ",".join(cluster.endpoints), "watch", *arguments],
-                                   stdout=file, env={"PATH": "/usr/bin:/bin"},
-                                   # Whoever runs the tests in the background may have had it ignored.
-                                   preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
+        # Whoever runs the tests in the background may have had SIGINT ignored.
+        process = subprocess.Popen(["env", "--default-signal=INT", program, "--endpoints", ",".join(cluster.endpoints), "watch", *arguments],
+                                   stdout=file, env={"PATH": "/usr/bin:/bin"})
         try:
             until(lambda: re.search(ending, printed()), what="last event", details=printed)
             process.send_signal(signal.SIGINT)

@@ -289,8 +289,8 @@ def test_a_write_of_another_client_during_an_import_survives(api, tmp_path):
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_an_export_that_is_interrupted_before_its_first_key_is_not_imported(store, number):
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        command = [APUSCTL, f"--endpoints=127.0.0.1:{silent.getsockname()[1]}", "--dial-timeout=60s", "export", ""]
-        with subprocess.Popen(command, stdout=subprocess.PIPE, preexec_fn=lambda: signal.signal(number, signal.SIG_DFL)) as process:
+        command = ["env", "--default-signal", APUSCTL, f"--endpoints=127.0.0.1:{silent.getsockname()[1]}", "--dial-timeout=60s", "export", ""]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
             with silent.accept()[0]:
                 process.send_signal(number)
                 assert process.wait(15) == -number

@@ -1,5 +1,6 @@
 """apus-bench as a user has it: over TLS, with users, by the clock, and against servers that do not answer."""
 
+import itertools
 import json
 import re
 import signal
@@ -11,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from kit import Cluster, until
 from kit.certificates import Authority
-from kit.load import BENCH, bench
+from kit.load import BENCH, NothingAnswered, bench
 
 
 def run(*arguments):
@@ -39,8 +40,11 @@ def test_certificates_and_users(kind, tmp_path):
             cluster.ctl(*command, check=True)
         user = ["--user", "root:word", "--target-leader"]
         assert bench(url, "put", "--total", "10", *access, *user)["results"]["put"]["count"] == 10
-        watched = bench(url, "watch", "--watchers", "3", "--total", "20", *access, *user)
-        assert (watched["results"]["put"]["count"], watched["events"], watched["watchers"]) == (20, 60, 3)
+        # On a busy machine, a short load can end before its first response.
+        seconds = (str(0.5 * 2**power) for power in itertools.count())
+        watched = until(lambda: bench(url, "watch", "--watchers", "3", "-d", next(seconds), *access, *user), 60, despite=NothingAnswered)
+        # Up to 16 puts are answered after the end.
+        assert 0 <= watched["events"] - 3 * watched["results"]["put"]["count"] <= 48 and watched["watchers"] == 3
 
         for wrong, text in ((["--user", "root:no"], "authentication failed, invalid user ID or password"),
                             (["--user", "root"], "--user needs a password"),

@@ -77,8 +77,8 @@ def test_no_process_outlives_a_run(run, tmp_path, kill, number, status):
 def test_the_command_reads_the_terminal_and_handles_ctrl_c(tmp_path):
     terminal, device = pty.openpty()
     script = "trap 'exit 5' INT; read word; echo $word; while :; do sleep 0.1; done"
-    with subprocess.Popen(["setsid", "--ctty", LAUNCHER, "run", "--", "sh", "-c", script], stdin=device, stdout=subprocess.PIPE,
-                          env=ENVIRONMENT | {"TMPDIR": str(tmp_path)}, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)) as process:
+    with subprocess.Popen(["env", "--default-signal=INT", "setsid", "--ctty", LAUNCHER, "run", "--", "sh", "-c", script], stdin=device,
+                          stdout=subprocess.PIPE, env=ENVIRONMENT | {"TMPDIR": str(tmp_path)}) as process:
         try:
             os.write(terminal, b"typed\n")
             assert process.stdout and process.stdout.readline() == b"typed\n"

@@ -87,12 +87,12 @@ extension World {
   /// A heartbeat makes the follower commit what the append has not checked.
   func plantAfterAppend(_ append: Message, on node: Node) {
     guard plant == .commitBeyondAppend, let core = node.core, core.term == append.term,
-      core.log.term(at: append.index) == append.logTerm
+      core.log.term(at: append.index) == append.logTerm,
+      case let commit = min(append.commit, core.log.lastIndex), commit > core.commit,
+      commit > append.index + LogIndex(append.entries.count)
     else { return }
     node.core?.step(
-      Message(
-        kind: .heartbeat, to: node.id, from: append.from, term: append.term,
-        commit: min(append.commit, core.log.lastIndex)))
+      Message(kind: .heartbeat, to: node.id, from: append.from, term: append.term, commit: commit))
   }
 
   /// A quorum has it: that is taken for a commit even if the entry is of an older term.
