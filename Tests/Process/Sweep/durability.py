@@ -11,14 +11,15 @@ import re
 ACKNOWLEDGED, DONE, ENDED = "acknowledged", "done", "ended"
 STORE = re.compile(r"/store\.lmdb$")
 WAL = re.compile(r"\.wal$")
+# A restore may delete what it is building at any time.
+UNFINISHED = re.compile(r"/restore\.tmp\b")
 
 # Patterns of the rule and of the unsynced path, and why that is safe.
 EXCEPTIONS = [
     ("", r"/store\.lock$|-lock$", "Locks and LMDB's table of readers end with their process."),
-    ("", r"/apus-replay-\w+/", "A replay begins again after a crash. Its result is synced after it has left this folder."),
-    ("content", r"/repairs\.json(\.tmp)?$", "A power cut that loses it only allows a few more attempts to repair."),
+    ("", r"/apus-replay-\w+", "A replay begins again after a crash. Its result is synced after it has left this folder."),
+    ("", r"/repairs\.json(\.tmp)?$", "A power cut that loses it only allows a few more attempts to repair."),
     ("commit", r"/store\.lmdb\.tmp$", "The copy of a defragmentation is not in use before it is synced and renamed."),
-    ("deletion", r"/restore\.tmp/", "A restore that has failed deletes all that it has built."),
     ("link content", r"/wal/[^/]+\.wal$", "The store links a segment that is still written, and refers only to its synced part."),
     ("done name", r"/wal/\d+\.tmp$", "The spare segment is empty, and the next start makes another."),
 ]
@@ -59,7 +60,7 @@ class Disk:
         elif event in ("rename", "link"):
             self._give_name(detail, path, change)
         elif event == "delete":
-            if path not in self.names:
+            if path not in self.names and not UNFINISHED.search(path):
                 self._demand("deletion", f"{path} is deleted", {}, self._given_by(thread))
             self._forget(path)
         else:

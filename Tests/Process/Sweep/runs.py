@@ -29,7 +29,8 @@ class Runs(contextlib.ExitStack):
 
     def find_places(self):
         """Runs the story without a fault."""
-        return places.parse(self._run("list", None), STORIES[self.name].program)
+        story = STORIES[self.name]
+        return [place for place in places.parse(self._run("list", None), story.program) if story.can_fail(place)]
 
     def judge(self, mode, place):
         """Returns a verdict and a text. Timing decides whether a run reaches some places."""

@@ -22,6 +22,10 @@ class Story(Stage):
                               f"--initial-cluster={self.cluster.initial_cluster}",
                               f"--initial-advertise-peer-urls={self.member.peer_url}"]
 
+    @staticmethod
+    def can_fail(place):
+        return True
+
     def prepare(self):
         self.restore()
         self.live()

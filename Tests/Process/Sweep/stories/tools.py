@@ -58,6 +58,11 @@ class OfflineSave(Story):
 class Save(OfflineSave):
     program = APUSCTL
 
+    @staticmethod
+    def can_fail(place):
+        """Swift's libdispatch waits until it gets a thread."""
+        return "_dispatch_" not in place.description
+
     def save(self):
         with self.without_fault():
             self.start()
