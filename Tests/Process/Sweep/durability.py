@@ -41,6 +41,7 @@ class Disk:
     def __init__(self) -> None:
         self.contents: dict[str, Change] = {}
         self.names: dict[str, Change] = {}
+        self.last_segment = ""
         self.violations: list[str] = []
 
     def follow(self, thread: str, event: str, path: str, detail: str) -> None:
@@ -77,6 +78,8 @@ class Disk:
                                    for changes in (self.contents, self.names))
                 self._demand("commit", "the store commits", contents, names)
                 change = Change(change.thread, "commit")
+        elif WAL.search(path):
+            self.last_segment = path
         self.contents[path] = change
 
     def _give_name(self, source: str, path: str, change: Change) -> None:
@@ -94,9 +97,8 @@ class Disk:
         if event == ACKNOWLEDGED:
             # System/Storage/test_sync_order.py checks that each write is in the synced part of the WAL.
             lost = {path: each for path, each in self.contents.items() if WAL.search(path) and each.event == "failed-sync"}
-            segments = [path for path in [*self.contents, *self.names] if WAL.search(path) and "/wal/" in path]
-            self._demand(event, "a write is acknowledged", lost,
-                         {name: each for name, each in self.names.items() if any(is_within(path, name) for path in segments)})
+            names = {name: each for name, each in self.names.items() if is_within(self.last_segment, name)}
+            self._demand(event, "a write is acknowledged", lost, names)
             return
         if event == DONE:
             self._demand(event, "the program reports success", self.contents, self.names)

@@ -1,0 +1,26 @@
+"""The check of durability finds a missing or failed sync in the trace of a real run."""
+
+import re
+
+import pytest
+
+from . import durability
+from .runs import Runs
+
+
+@pytest.mark.parametrize("story, path, replacement, finding", [
+    ("restart", r"/store\.lmdb", None, "the next commit begins"),
+    ("restart", r"\.packed", None, "the store commits"),
+    ("first-start", r"/data", None, "a write is acknowledged"),
+    ("backup", r"/\.incomplete/\w+", None, "gets the name"),
+    ("defrag", r"/store", None, "the program reports success"),
+    ("save", r"\.part", "failed-sync", "gets the name"),
+])
+def test_a_sync_that_is_taken_out_of_a_run(story, path, replacement, finding, monkeypatch):
+    traces, violations = [], durability.violations
+    monkeypatch.setattr(durability, "violations", lambda trace: traces.append(trace) or violations(trace))
+    with Runs(story, depth=1) as runs:
+        runs.find_places()
+    syncs = re.compile(rf"^(\d+)\tsync\t(\S*{path})\t\n", re.MULTILINE)
+    spoilt = syncs.sub(rf"\1\t{replacement}\t\2\t\n" if replacement else "", traces[0])
+    assert any(finding in each for each in violations(spoilt))
