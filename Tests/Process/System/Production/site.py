@@ -100,7 +100,7 @@ class Site:
             if "second-site" in self.learners:
                 block = edited(block, "endpoint health --cluster", "endpoint health")
             block = edited(block, "same data as n1, n2", "same data as ...")
-            block = edited(block, "1000000...", f"{len(self.ledger.discarded)}0000...")
+            block = edited(block, "1000000...", f"{self.ledger.compacted // 10**9}0000...")
             if each and sum(map(len, block.steps)) > 1:
                 order = [each] if len(block.steps) == 1 else [[name] for name in each]
             else:
