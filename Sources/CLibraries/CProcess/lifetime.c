@@ -49,7 +49,7 @@ pid_t apus_fork_witness(pid_t group) {
     return child;
   }
   if (apus_set_parent_death_signal(SIGKILL) != 0 || getppid() != parent) _exit(0);
-  // Whoever signals the processes of this name has not signalled the group (program_invocation_name(3)).
+  // A signal by program name misses the command, so it must miss the witness too (program_invocation_name(3)).
   memset(program_invocation_name, '-', strlen(program_invocation_name));
   sigset_t awaited;
   sigemptyset(&awaited);
