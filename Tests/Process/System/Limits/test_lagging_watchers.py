@@ -100,6 +100,8 @@ def test_only_the_watcher_that_uses_up_the_memory_is_disconnected(api, filled):
 
 def test_a_put_behind_which_the_connection_has_ended_is_not_applied(api):
     with Cluster(("apus",)) as cluster, contextlib.closing(Connection(cluster.endpoints[0])) as connection:
+        # The member first reads the preface alone. Otherwise the read that it begins for the preface could also bring the request.
+        connection.socket.recv(1)
         # The cork makes the request and the end of the stream arrive in one segment.
         connection.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
         connection.send_all(b"/etcdserverpb.KV/Put", [api.rpc.PutRequest(key=b"late").SerializeToString()])
