@@ -6,11 +6,13 @@ import itertools
 import pathlib
 import random
 import re
+import resource
 import time
 
 from . import checkout, slips, trials
 
 HARMLESS = pathlib.Path(__file__).with_name("harmless.txt")
+MEMORY_MAX = 6 << 30
 
 
 def main() -> None:
@@ -29,6 +31,8 @@ def main() -> None:
     wanted = [slip for slip in found if slip.name not in harmless and re.search(options.only, f"{slip.path} {slip.name}")]
     print(f"Building a copy with {len(found)} slips. The first build takes about 10 minutes.", flush=True)
     checkout.build(found)
+    # A slip can make a loop allocate without end, which must not exhaust the machine.
+    resource.setrlimit(resource.RLIMIT_DATA, (MEMORY_MAX, MEMORY_MAX))
     with concurrent.futures.ProcessPoolExecutor(2) as pool:
         print("Finding out which tests reach them.", flush=True)
         tests = [*pool.map(trials.survey_suite, trials.suites(), itertools.repeat(names))]
