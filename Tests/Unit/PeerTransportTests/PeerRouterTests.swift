@@ -35,9 +35,17 @@ import Testing
 
   @Test(arguments: ["/raft", "/raft/stream/message/2", "/members"])
   func browsersAreRefused(path: String) {
-    for header in ["Origin", "Accept-Language"] {
-      #expect(decide("POST", path, [header: "x"]).route == .refuse(.browser))
-    }
+    let browser = ["Accept-Language": "en", "User-Agent": "Mozilla/5.0"]
+    #expect(decide("GET", path, browser).route == .refuse(.browser))
+    #expect(decide("POST", path, ["Origin": "x"]).route == .refuse(.browser))
+  }
+
+  @Test func nodeReadsOnlyThePublicPages() {
+    let node = ["Accept-Language": "*", "User-Agent": "node"]
+    #expect(decide("GET", "/members", node).route == .other)
+    #expect(decide("GET", "/version", node).route == .other)
+    #expect(decide("GET", "/raft/stream/message/2", node).route == .refuse(.browser))
+    #expect(decide("GET", "/members/hashkv", node).route == .refuse(.browser))
   }
 
   @Test func goodRequestsAreRouted() {

@@ -43,7 +43,9 @@ struct KVService {
     let request = try RangeOperation(decoding: bytes[...])
     call.attribute(.read, to: request.key)
     try RequestValidation.validate(request)
-    if !request.serializable, pipeline.member.isRefusingLearner {
+    // With this read, `apusctl snapshot save` makes sure that the member is up to date.
+    let isBarrier = request.countOnly && request.key == [0] && request.rangeEnd.isEmpty
+    if !request.serializable, !isBarrier, pipeline.member.isRefusingLearner {
       throw EtcdError.learnerUnsupported
     }
     guard pipeline.admission.admits(call, message, weight: AnswerWeight.of(request)) else { return }

@@ -82,11 +82,7 @@ struct PeerRouter {
   func decide(
     _ head: HTTP1RequestHead, standing: (MemberID) -> Standing
   ) -> PeerDecision {
-    // A web page reaches a plaintext port through DNS rebinding. Browsers send these headers with
-    // its requests, and no peer does.
-    if head.headers.contains("origin") || head.headers.contains("accept-language") {
-      return PeerDecision(route: .refuse(.browser))
-    }
+    if Self.mayBeFromPage(head) { return PeerDecision(route: .refuse(.browser)) }
     let path = head.path
     switch path {
     case "/raft": return decidePost(head, .message)
@@ -96,6 +92,18 @@ struct PeerRouter {
     }
     guard path.hasPrefix("/raft/stream/") else { return PeerDecision(route: .other) }
     return decideStream(head, path, standing)
+  }
+
+  /// A web page reaches a plaintext port through DNS rebinding. Browsers send these headers with its
+  /// requests, and no peer does.
+  private static func mayBeFromPage(_ head: HTTP1RequestHead) -> Bool {
+    guard !head.headers.contains("origin") else { return true }
+    // Node.js states a language too. A page in Firefox can pose as Node.js, so such a client gets
+    // only the pages that scripts read.
+    let isScript =
+      head.headers.first("user-agent")?.hasPrefix("Mozilla/") != true
+      && ["/members", "/version", "/raft/probing"].contains(head.path)
+    return head.headers.contains("accept-language") && !isScript
   }
 
   private func decidePost(_ head: HTTP1RequestHead, _ route: PeerRoute) -> PeerDecision {

@@ -10,7 +10,7 @@ import FoundationEssentials
 struct SnapshotBarrier {
   private static let learnerCheck = "/readyz/linearizable_read"
 
-  /// What the snapshot must have reached. It is 0 for a learner, whose check names no revision.
+  /// What the snapshot must have reached. It is 0 after a learner's health check, which names none.
   private(set) var revision: Int64 = 0
 
   /// Returns once a quorum has confirmed that the endpoint's member has caught up.
@@ -23,7 +23,7 @@ struct SnapshotBarrier {
       revision = try await session.client.range(read, options).header.revision
     } catch {
       guard error.matches(.learnerUnsupported) else { throw error }
-      // A learner refuses that read to clients, but makes it for this check.
+      // A learner of etcd refuses that read to clients, but makes it for this check.
       let outcome = await session.client.fetch(
         Self.learnerCheck, named: Self.learnerCheck, at: endpoint, timeout: timeout)
       guard case .failure(let failure) = outcome.page else { return }

@@ -41,9 +41,9 @@ def test_a_member_without_a_quorum_gives_a_snapshot_only_on_request(kind, tmp_pa
 
 
 def test_a_learner_needs_a_quorum_too(tmp_path):
-    file = tmp_path / "backup.db"
+    file, only_grpc = tmp_path / "backup.db", [f"--listen-client-http-urls=http://127.0.0.1:{free_ports(1)[0]}"]
     with Cluster(("apus",), ["--strict-reconfig-check=false"]) as cluster:
-        voter, learner = cluster.members[0], cluster.add("apus", "m2", learner=True)
+        voter, learner = cluster.members[0], cluster.add("apus", "m2", flags=only_grpc, learner=True)
         learner.wait_ready()
         cluster.ctl("put", "k", "v", endpoints=[voter.endpoint], check=True)
         assert save(learner.endpoint, file, "--command-timeout=60s")[0] == 0 and revision(file) == 2
