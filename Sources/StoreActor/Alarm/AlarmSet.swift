@@ -40,20 +40,22 @@ public struct AlarmSet: Sendable {
   public private(set) var onlyKind = Etcdserverpb_AlarmType.none
   /// Whether an etcd that has restarted may enforce another kind than one that has not.
   private(set) var isAmbiguous = false
+  /// Whether a member has started, or this one has loaded its store, since that kind was raised.
+  private(set) var hasSeenStart = false
 
   public init() {}
 
   public init(_ alarms: [Alarm]) {
     self.alarms = alarms.sorted()
-    enforceGravest()
+    memberStarted()
   }
 
-  mutating func enforceGravest() { onlyKind = gravest }
+  mutating func memberStarted() { (onlyKind, hasSeenStart) = (gravest, true) }
 
   private var gravest: Etcdserverpb_AlarmType { Self.stopping.first { contains($0) } ?? .none }
 
   private mutating func enforceOnly(_ kind: Etcdserverpb_AlarmType) {
-    onlyKind = kind
+    (onlyKind, hasSeenStart) = (kind, false)
     isAmbiguous = kind != gravest
   }
 

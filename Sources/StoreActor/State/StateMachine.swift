@@ -320,13 +320,15 @@ public struct StateMachine<Records: RecordStore> {
       return caller
     }
     if settings.imitatesOldestEtcd { return caller.trusted }
-    let isAccepted = rules.acceptsOutdatedLoginsUnderAlarm && !caller.isAnonymous
+    // An etcd checks logins again once it has restarted.
+    let mayCheck = alarms.hasSeenStart && membership.versions.oldestEtcd != nil
+    let isAccepted = rules.acceptsOutdatedLoginsUnderAlarm && !mayCheck && !caller.isAnonymous
     return isAccepted ? AuthCaller(established: caller.name) : caller
   }
 
-  /// A member announces itself at each start, after which it enforces the graver of its alarms.
+  /// A member announces itself at each start.
   private mutating func memberAnnounced() {
-    if !settings.imitatesOldestEtcd { alarms.enforceGravest() }
+    if !settings.imitatesOldestEtcd { alarms.memberStarted() }
   }
 
   func isInForce(_ alarm: Etcdserverpb_AlarmType) -> Bool {

@@ -209,8 +209,8 @@ final class Writes {
     waiter.answer(.failure(member.timeoutCause.error(startedAt: write.time.start)))
   }
 
-  /// Whether Apus would apply this request even if users or roles changed meanwhile. An etcd may not,
-  /// unless the entry says so, and it says so only for a login that was checked after a catch-up.
+  /// Whether some members may apply this request even if users or roles change meanwhile. The others
+  /// do so only if the entry says so, and it says so only for a login that was checked after a catch-up.
   private func outlastsLogin(_ kind: Kind) -> Bool {
     member.isUnderSpaceAlarm && [.deleteRange, .txn, .leaseRevoke].contains(kind)
       && member.storeStatus.auth.isEnabled

@@ -130,23 +130,35 @@ def test_keys_that_differ_at_equal_revisions_raise_the_alarm():
         until(lambda: "CORRUPT" in cluster.ctl("alarm", "list").stdout)
 
 
-def test_a_member_that_has_applied_more_raises_the_alarm_after_one_write(tmp_path):
-    """After its restart, etcd 3.5.1 refuses the outdated login that Apus accepts during an alarm."""
-    with Cluster(("etcd35", "etcd35", "apus"), flags=[*FLAGS, jwt_flag(tmp_path)]) as cluster:
-        *etcds, ours = cluster.members
+def test_a_member_that_has_applied_more_raises_the_alarm_after_one_put():
+    with Cluster(("etcd35", "apus"), flags=FLAGS) as cluster:
+        etcd, ours = cluster.members
         wait_for_version(ours, "3.5")
-        for key in ("app/k", "other"):
+        cluster.ctl("put", "k", "v", check=True)
+        delete, read = {"request_delete_range": {"key": b"k"}}, {"request_range": {"key": b"k", "revision": 99}}
+        assert "future revision" in str(post(etcd, "kv/txn", success=[read, delete]))
+        post(etcd, "kv/put", key=b"other")
+        until(lambda: "CORRUPT" in cluster.ctl("alarm", "list").stdout, 120)
+
+
+def test_an_outdated_login_deletes_at_all_members_or_at_none(tmp_path):
+    """During an alarm, etcd 3.5.1 accepts it until it restarts."""
+    with Cluster(("etcd35", "apus", "apus"), flags=[*FLAGS, jwt_flag(tmp_path)]) as cluster:
+        etcd, ours, _ = cluster.members
+        wait_for_version(ours, "3.5")
+        for key in ("app/before", "app/after"):
             cluster.ctl("put", key, "v", check=True)
         fill_and_raise_alarm(cluster)
         outdated = login(ours.endpoint)
         rpc(ours, "Auth.RoleAdd", protos.load().rpc.AuthRoleAddRequest(name="new"), "rootpw")
-        for member in etcds:
-            member.stop()
-            member.start()
-            until(lambda member=member: has_secret(member), 60)
-        assert "old" in str(post(etcds[0], "kv/deleterange", outdated, key=b"app/k"))
-        rpc(etcds[0], "KV.DeleteRange", protos.load().rpc.DeleteRangeRequest(key=b"other"), "rootpw")
-        assert until(lambda: alarms(ours), 120) == {0}
+        assert post(etcd, "kv/deleterange", outdated, key=b"app/before")["deleted"] == "1"
+        etcd.stop()
+        etcd.start()
+        until(lambda: has_secret(etcd), 60)
+        assert "old" in str(post(etcd, "kv/deleterange", outdated, key=b"app/after"))
+        for member in cluster.members:
+            found = rpc(member, "KV.Range", protos.load().rpc.RangeRequest(key=b"app/", range_end=b"app0"), "rootpw")
+            assert [pair.key for pair in found.kvs] == [b"app/after"], member.name
 
 
 def test_etcd_repeats_the_deletions_that_have_raced_a_change_of_roles():

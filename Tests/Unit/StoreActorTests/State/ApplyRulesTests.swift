@@ -184,6 +184,14 @@ private func nested(_ operation: Etcdserverpb_RequestOp, levels: Int) -> Etcdser
     #expect((applier.failure == nil) == isApplied && applier.dispute != nil)
     try applier.apply(.deleteRange, forbiddenDelete, by: app)
     #expect(applier.failure != nil)
+    // This announces a member again, as its restart does.
+    try applier.beside(release)
+    try applier.apply(.deleteRange, forbiddenDelete, by: root)
+    #expect(applier.failure == .authRevisionOld && applier.dispute == .permissionUnderAlarm)
+    try applier.raise(.nospace, isOn: false)
+    try applier.raise(.nospace)
+    try applier.apply(.deleteRange, forbiddenDelete, by: root)
+    #expect((applier.failure == nil) == isApplied)
   }
 
   @Test(arguments: [("3.5.1", true), ("3.6.0", false)])
