@@ -14,6 +14,8 @@ public protocol RaftHost: AnyObject, Sendable {
   func apply(_ entries: [Entry], synced: LogIndex)
   func confirmReads(_ reads: [RaftCore.ReadState])
   func softStateChanged(_ state: RaftCore.SoftState)
+  /// Called before the messages that result from these steps are sent.
+  func noted(_ notes: [ElectionNote])
   /// These proposals were dropped, and no other result will be reported for them.
   func proposalsDropped(_ ids: [UInt64], _ reason: RaftCore.DropReason)
   /// These proposals were lost or could not be sent, and will never be committed. Their server has

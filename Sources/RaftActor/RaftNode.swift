@@ -308,6 +308,7 @@ public actor RaftNode {
   private func deliverEffects() {
     guard let host else { return }
     if let failure = core.failure { host.fail(failure) }
+    if !core.notes.isEmpty { host.noted(exchange(&core.notes, with: [])) }
     releasePromises(to: host)
     var effects = RaftCore.Effects()
     while core.takeEffects(into: &effects) {

@@ -46,6 +46,7 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
   case backupHistory
   case backupControl
   case usage
+  case events
   /// What a member calls at an OpenTelemetry collector.
   case exportSpans
   /// Any other method, which a proxy relays. The first field of the call is its `:path`.
@@ -97,6 +98,7 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
     case .backupHistory: "/apuspb.Backup/History"
     case .backupControl: "/apuspb.Backup/Control"
     case .usage: "/apuspb.Usage/Report"
+    case .events: "/apuspb.Events/List"
     case .exportSpans: "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
     case .other: ""
     }
@@ -112,7 +114,7 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
       .leaseKeepAlive,
       .memberList, .alarm, .status, .hashKV, .watch, .snapshot, .authStatus, .authenticate,
       .userGet,
-      .userList, .roleGet, .roleList, .backupHistory, .backupControl, .usage:
+      .userList, .roleGet, .roleList, .backupHistory, .backupControl, .usage, .events:
       true
     case .put, .deleteRange, .txn, .compact, .memberAdd, .memberRemove, .memberUpdate,
       .memberPromote, .defragment, .moveLeader, .downgrade, .authEnable, .authDisable, .userAdd,

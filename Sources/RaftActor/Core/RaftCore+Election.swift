@@ -18,6 +18,7 @@ extension RaftCore {
   /// Starts an election now, as when the election timeout passes.
   public mutating func campaign() {
     guard canCampaign else { return }
+    noteLoss(silence)
     if configuration.preVote || backoff.needsPreVotes {
       becomePreCandidate()
     } else {
@@ -57,13 +58,17 @@ extension RaftCore {
   // MARK: - Roles
 
   mutating func becomeFollower(term: Term, leader: MemberID) {
-    if leader != 0 { backoff = ElectionBackoff() }
+    if leader != 0 {
+      backoff = ElectionBackoff()
+      notes.append(.follows(leader, term))
+    }
     reset(term: term)
     role = .follower
     self.leader = leader
   }
 
   private mutating func becomePreCandidate() {
+    notes.append(.campaigned(term + 1, isPreVote: true))
     role = .preCandidate
     (succession.ticksUntilTurn, succession.isOwnTurn) = (nil, false)
     leader = 0
@@ -76,6 +81,7 @@ extension RaftCore {
 
   /// The own vote counts when `persisted(_:)` covers it.
   mutating func becomeCandidate(isTransfer: Bool) {
+    notes.append(.campaigned(term + 1, isPreVote: false))
     backoff.beginRound(voters: confState.voters.count)
     reset(term: term + 1)
     role = .candidate
@@ -86,6 +92,7 @@ extension RaftCore {
 
   private mutating func becomeLeader() {
     precondition(awaitsVotes && vote == id, "a leader must have voted for itself")
+    notes.append(.won(term, voters: members.filter { $0.vote == true }.map(\.id)))
     backoff = ElectionBackoff()
     reset(term: term)
     role = .leader
@@ -150,6 +157,8 @@ extension RaftCore {
       vote == message.from || (vote == 0 && leader == 0) || (isPreVote && message.term > term)
     let isUpToDate = log.isUpToDate(index: message.index, term: message.logTerm)
     guard isFree, isUpToDate else {
+      noteRefusal(
+        of: message, isFree ? .hasNewerLog : vote == 0 ? .hasLeader(leader) : .hasVoted(for: vote))
       send(Message(kind: response, to: message.from, term: term, reject: true))
       // The sender may have ignored our pre-vote while it still followed the old leader, and its
       // log is too old to win. Ask it again, or the cluster has no leader for another election
@@ -166,6 +175,7 @@ extension RaftCore {
     if !isPreVote {
       electionElapsed = 0
       vote = message.from
+      notes.append(.voted(for: vote, term))
     }
     send(Message(kind: response, to: message.from, term: message.term))
     if isPreVote, yields(to: message) { becomeFollower(term: term, leader: 0) }

@@ -27,6 +27,7 @@ extension RaftCore {
       electionElapsed = 0
       abandonTransferToSilentMember()
       guard hasActiveQuorum() else {
+        noteLoss(.noQuorum)
         becomeFollower(term: term, leader: 0)
         return
       }

@@ -53,8 +53,10 @@ extension RaftCore {
       // cut off could never come back.
       send(Message(kind: .appendResponse, to: message.from, term: term))
     case .preVote:
+      noteRefusal(of: message, .isInTerm(term))
       send(Message(kind: .preVoteResponse, to: message.from, term: term, reject: true))
     case .vote:
+      noteRefusal(of: message, .isInTerm(term))
       // Send the candidate the current term at once. Otherwise two members that need each other's
       // votes could keep raising their terms alternately, and never campaign in the same one.
       send(Message(kind: .voteResponse, to: message.from, term: term, reject: true))
@@ -74,17 +76,23 @@ extension RaftCore {
       let hearsLeader = leader != 0 && electionElapsed < configuration.electionTicks
       if !isForced && hearsLeader && !succession.isLeaderGone {
         if message.kind == .preVote { succession.remember(message) }
+        noteRefusal(of: message, .hasLeader(leader))
         return false
       }
-      if message.kind == .vote { becomeFollower(term: message.term, leader: 0) }
+      if message.kind == .vote { enterTerm(of: message, leader: 0) }
     case .preVoteResponse where !message.reject:
       break
     case .append, .heartbeat, .snapshot:
-      becomeFollower(term: message.term, leader: message.from)
+      enterTerm(of: message, leader: message.from)
     default:
-      becomeFollower(term: message.term, leader: 0)
+      enterTerm(of: message, leader: 0)
     }
     return true
+  }
+
+  private mutating func enterTerm(of message: Message, leader: MemberID) {
+    noteLoss(loss(to: message))
+    becomeFollower(term: message.term, leader: leader)
   }
 
   private mutating func dispatch(_ message: Message) {

@@ -75,6 +75,7 @@ extension RaftCore {
     guard let takeover, takeover.lastIndex == log.lastIndex, role == .follower, canCampaign else {
       return
     }
+    noteLoss(.handover(to: id, byOperator: takeover.byOperator))
     becomeCandidate(isTransfer: true)
     if takeover.byOperator { chosenTerm = term }
   }

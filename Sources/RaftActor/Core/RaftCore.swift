@@ -163,6 +163,8 @@ public struct RaftCore: Sendable {
   var outReadStates: [ReadState] = []
   var outSnapshotWanted: [MemberID] = []
   var outEntriesWanted: [EntryRequest] = []
+  /// What has happened in elections. The owner empties it.
+  var notes: [ElectionNote] = []
   var lastHardState: HardState
   var lastSoftState: SoftState
   var sequence: UInt64 = 0
@@ -237,10 +239,11 @@ public struct RaftCore: Sendable {
     } else if electionElapsed >= configuration.electionTicks && canBeginSuccession {
       succeedSilentLeader(unlikely: unlikely)
     } else if isElectionDue && isPromotable {
-      electionElapsed = 0
       campaign()
+      electionElapsed = 0
     } else if isElectionDue && leader != 0 && isServingLearner {
       // A voter forgets its leader by campaigning. Only then can its clients be told to go elsewhere.
+      noteLoss(silence)
       becomeFollower(term: term, leader: 0)
     } else {
       tickSuccession()

@@ -17,6 +17,8 @@ package protocol AutopilotHost: DelayMeter {
   /// See ``LeaderFitness/freeBytes``. It does not return while a file system hangs.
   func measureFreeBytes() async -> Int64?
   func send(_ input: RaftInput)
+  /// Tells operators why the leadership is about to move.
+  func announceMove(to successor: MemberID, cause: String)
   func propose(_ change: MembershipChange, checkedAt index: LogIndex)
 }
 
@@ -190,6 +192,7 @@ package actor AutopilotRunner: ProtocolActor {
 
   private func begin(_ move: LeadershipMove) {
     let (successor, cause) = (move.successor, move.reason.rawValue)
+    host.announceMove(to: successor, cause: cause)
     switch move.reason {
     case .departure: return host.send(.handOverNow(to: successor))
     case .leaving, .priority, .distance:

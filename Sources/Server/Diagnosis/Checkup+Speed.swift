@@ -121,7 +121,6 @@ extension Checkup {
     var worst: LatencyHistogram.Span?
     for member in figures.members where member.answer != nil {
       let name = "etcd_network_peer_round_trip_time_seconds"
-      // Probes are seconds apart, so the time between two scrapes has too few of them.
       guard let period = member.metrics.map(figures.period),
         let span = period.counts.times(name)?.quantile(0.95)
       else { continue }
@@ -131,10 +130,12 @@ extension Checkup {
         worst = span
       }
       // Ten round trips to a timeout, as a lost message or two must not cost the leader its place.
-      if span.above * 10 > timeout {
+      let latest = member.earlier.flatMap { member.metrics?.increase(of: name, since: $0) }
+      let lasting = lastingRoundTrip(name, in: period.counts, latest: latest)
+      if lasting * 10 > timeout {
         outcome.warn(
           "\(member.label): the round-trip time to its peers exceeds "
-            + "\(NumberText.time(seconds: span.above)), with an election timeout of "
+            + "\(NumberText.time(seconds: lasting)), with an election timeout of "
             + "\(NumberText.time(seconds: timeout))",
           "on all members, set --heartbeat-interval to the round-trip time and "
             + "--election-timeout to ten times that"
@@ -149,6 +150,19 @@ extension Checkup {
       outcome.unseen = ["round-trip times between members: no samples yet"]
     }
     return outcome
+  }
+
+  /// The least that a round trip to the farthest peer takes, in seconds. A pause of either process, or
+  /// a first handshake, delays single probes. A slow network delays all, including the latest.
+  private static func lastingRoundTrip(_ name: String, in period: Metrics, latest: Metrics?)
+    -> Double
+  {
+    let peers = Set(period.series(name + "_bucket").compactMap { $0["To"] })
+    return peers.compactMap { peer -> Double? in
+      guard let times = period.times(name, to: peer), times.count >= 3 else { return nil }
+      let present = latest?.times(name, to: peer)?.quantile(0.1) ?? times.quantile(0.1)
+      return [present, times.quantile(0.95)].compactMap { $0?.above }.min()
+    }.max() ?? 0
   }
 
   static func load(_ figures: ClusterFigures) -> Outcome {

@@ -74,11 +74,11 @@ public struct Metrics: Sendable {
   /// Whether a gauge that is 0 or 1 is present and 1.
   func isSet(_ name: String) -> Bool { self[name] ?? 0 > 0 }
 
-  /// The times that a histogram has counted, of all its series together; nil if there is none.
-  public func times(_ name: String) -> LatencyHistogram? {
+  /// The times that a histogram has counted, of one peer or of all its series together; nil if there is none.
+  public func times(_ name: String, to peer: String? = nil) -> LatencyHistogram? {
     guard let buckets = byName["\(name)_bucket"[...]] else { return nil }
     var counts: [Double: Double] = [:]
-    for bucket in buckets {
+    for bucket in buckets where peer == nil || bucket["To"] == peer {
       guard let bound = bucket["le"].flatMap({ Double($0) }), bound >= 0 else { continue }
       counts[bound, default: 0] += bucket.value
     }

@@ -149,6 +149,7 @@ extension Duration {
   public var nanoseconds: UInt64 { UInt64(clamping: wholeNanoseconds) }
 
   /// Cut, not rounded.
+  public var wholeMicroseconds: Int64 { wholeNanoseconds / 1000 }
   public var wholeMilliseconds: Int64 { wholeNanoseconds / 1_000_000 }
 
   public var secondsRoundedUp: Int64 { components.seconds + (components.attoseconds > 0 ? 1 : 0) }

@@ -80,7 +80,7 @@ public struct FolderSettings {
   }
 
   /// Quotes a value in the way that both a shell and systemd's `EnvironmentFile` understand.
-  private static func quoted(_ value: String) -> String {
+  public static func quoted(_ value: String) -> String {
     let isPlain = value.allSatisfy {
       $0.isASCII && ($0.isLetter || $0.isNumber || "/._-:,=@+".contains($0))
     }

@@ -19,23 +19,13 @@ extension Invocation {
     limitsResponses: Bool = false
   ) async throws(CommandFailure) -> Session {
     var flags = self.flags
-    func report(_ level: String, _ message: String, variable: String) {
+    for remark in GlobalFlags.apply(environment, to: &flags, known: known) {
       let line: JSONValue = [
-        "level": .string(level), "msg": .string(message), "environment-variable": .string(variable),
+        "level": .string("warn"), "msg": .string(remark.message),
+        "environment-variable": .string(remark.variable),
       ]
       console.printError(line.goText)
     }
-    let remarks: [EnvironmentRemark]
-    do throws(EnvironmentConflict) {
-      remarks = try GlobalFlags.apply(environment, to: &flags, known: known)
-    } catch {
-      report(
-        "fatal",
-        "conflicting environment variable is shadowed by corresponding command-line flag "
-          + "(either unset environment variable or disable flag))", variable: error.variable)
-      throw CommandFailure(CommandFailure.Code.error, nil)
-    }
-    for remark in remarks { report("warn", remark.message, variable: remark.variable) }
     if flags.bool("debug") { printSettings(flags) }
     try refuseEmptyPaths(flags)
     let identity = try identity(flags)

@@ -10,7 +10,7 @@ struct StatusCommand: ParsableCommand {
 
   static let configuration = CommandConfiguration(
     commandName: "status",
-    abstract: "Show each member's state, role, process ID and uptime.",
+    abstract: "Show each member's state, role, term, process ID and uptime.",
     discussion: """
       Examples:
 
@@ -25,16 +25,7 @@ struct StatusCommand: ParsableCommand {
   @OptionGroup var cluster: ClusterOption
 
   func run() throws {
-    let location = try cluster.locate()
-    let reply: ControlReply
-    do {
-      reply = try ControlClient.perform(ControlRequest(.status), cluster: location) { _ in }
-    } catch {
-      throw failure(error.description)
-    }
-    guard case .status(let report) = reply else {
-      throw failure("the launcher returned no status")
-    }
+    let report = try status(of: cluster.locate())
     switch output {
     case .json: print(report.json.prettyText())
     case .table:
@@ -169,4 +160,30 @@ struct ResumeCommand: ParsableCommand {
   @OptionGroup var cluster: ClusterOption
 
   func run() throws { try perform(selection.request(.resume), cluster.locate()) }
+}
+
+struct RecoverCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "recover",
+    abstract: "Undo every fault, and wait until all members serve.",
+    discussion: """
+      Heals the network, resumes the paused members, and starts those that are down. Use it between \
+      the tests of a suite. It changes no data.
+      """)
+
+  @OptionGroup var limit: WaitLimit
+  @OptionGroup var cluster: ClusterOption
+
+  func run() throws {
+    let location = try cluster.locate()
+    let report = try status(of: location)
+    if report.faults?.isEmpty == false { try perform(ControlRequest(.heal), location) }
+    let paused = report.members.filter { $0.state == MemberPhase.paused.text }.map(\.name)
+    if !paused.isEmpty { try perform(ControlRequest(.resume, members: paused), location) }
+    let down = report.members.filter { $0.pid == nil }.map(\.name)
+    if !down.isEmpty { try perform(ControlRequest(.restart, members: down), location) }
+    var wait = ControlRequest(.wait, isAll: true)
+    wait.time = .seconds(limit.timeout)
+    try perform(wait, location)
+  }
 }

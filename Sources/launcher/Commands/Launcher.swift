@@ -43,7 +43,8 @@ struct Launcher: ParsableCommand {
       KillCommand.self, RestartCommand.self, PauseCommand.self, ResumeCommand.self,
       LogsCommand.self, AddCommand.self, RemoveCommand.self, ReplaceCommand.self,
       RunCommand.self, WaitCommand.self, IsolateCommand.self, PartitionCommand.self,
-      DelayCommand.self, HealCommand.self, FaultsCommand.self, DemoCommand.self,
+      DelayCommand.self, HealCommand.self, RecoverCommand.self, EnvCommand.self, FaultsCommand.self,
+      DemoCommand.self,
     ])
 
   static func main() {
@@ -184,4 +185,8 @@ func perform(_ request: ControlRequest, _ cluster: any ClusterLocation) throws {
   } catch {
     throw failure(error.description)
   }
+}
+
+func status(of cluster: any ClusterLocation) throws -> ClusterReport {
+  do { return try ControlClient.status(of: cluster) } catch { throw failure(error.description) }
 }

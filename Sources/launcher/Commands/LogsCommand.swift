@@ -10,7 +10,7 @@ struct LogsCommand: ParsableCommand {
     abstract: "Show the members' log files.",
     discussion: """
       Reads <data-dir>/<name>.log, so it also works while the cluster is stopped. The lines of \
-      several members are merged in time order.
+      several members, and the launcher's own kills and cuts, are merged in time order.
 
       Examples:
 
@@ -18,9 +18,11 @@ struct LogsCommand: ParsableCommand {
         launcher logs -n 200 m1
         launcher logs -f m1 m2         # follow new lines until Ctrl-C
         launcher logs --log raw m1     # the lines as they were written
+        launcher logs --events         # only faults, elections and the like
+        launcher logs /tmp/apus-run-x  # the folder of a failed `launcher run`
       """)
 
-  @Argument(help: "Member names. The default is all members.")
+  @Argument(help: "A folder with logs, if any, and then member names. The default is all members.")
   var members: [String] = []
 
   @Flag(name: .shortAndLong, help: "Keep printing new lines as they are written.")
@@ -34,6 +36,9 @@ struct LogsCommand: ParsableCommand {
   @Option(name: .long, help: ArgumentHelp("Log format: pretty or raw.", valueName: "style"))
   var log = LogStyle.pretty
 
+  @Flag(help: "Of the members' lines, show only the events that `apusctl events` lists.")
+  var events = false
+
   @OptionGroup var cluster: ClusterOption
 
   func validate() throws {
@@ -42,120 +47,38 @@ struct LogsCommand: ParsableCommand {
   }
 
   func run() throws {
-    let location = try cluster.locate()
-    let names = location.memberNames
-    let chosen = try select(among: names)
-    let formatter = LogFormatter(
-      names: names, style: log, palette: Palette(descriptor: STDOUT_FILENO))
-    var tails = chosen.map { LogTail(member: $0, path: location.logPath(of: names[$0])) }
-    if !follow, try !tails.contains(where: { try FileSystem.exists($0.path) }) {
-      throw failure("there is no log yet: \(tails.map(\.path).joined(separator: ", "))")
+    // A member's name has no slash.
+    let folder = members.first.flatMap { $0.contains("/") ? $0 : nil }
+    let location = try folder.map(Self.open) ?? cluster.locate()
+    let names = try select(members.dropFirst(folder == nil ? 0 : 1), among: location.memberNames)
+    let paths = names.map(location.logPath)
+    if !follow, try !paths.contains(where: { try FileSystem.exists($0) }) {
+      throw failure("there is no log yet: \(folder ?? paths.joined(separator: ", "))")
     }
-    var first: [LogTail.Line] = []
-    for index in tails.indices { first += tails[index].lastLines(lines) }
-    show(first, formatter)
+    var logs = MergedLogs(
+      location, members: names, style: log, showsOnlyEvents: events,
+      palette: Palette(descriptor: STDOUT_FILENO))
+    show(logs.last(lines).suffix(min(lines, .max / max(1, names.count)) * names.count).map(\.text))
     while follow {
       blockThread(for: .milliseconds(100))
-      var fresh: [LogTail.Line] = []
-      for index in tails.indices { fresh += tails[index].newLines() }
-      show(fresh, formatter)
+      show(logs.fresh().map(\.text))
     }
   }
 
-  private func select(among names: [String]) throws -> [Int] {
-    if members.isEmpty { return Array(names.indices) }
-    return try members.map { name in
-      guard let index = names.firstIndex(of: name) else {
-        let list = names.joined(separator: ", ")
-        throw failure("no member is named \"\(name)\"; the members are \(list)")
-      }
-      return index
+  private static func open(folder: String) throws -> any ClusterLocation {
+    do { return try LogFolder(folder) } catch { throw failure("\(error)") }
+  }
+
+  private func select(_ wanted: ArraySlice<String>, among names: [String]) throws -> [String] {
+    if let name = wanted.first(where: { !names.contains($0) }) {
+      throw failure(
+        "no member is named \"\(name)\"; the members are \(names.joined(separator: ", "))")
     }
+    return wanted.isEmpty ? names : Array(wanted)
   }
 
-  private func show(_ lines: [LogTail.Line], _ formatter: LogFormatter) {
-    if lines.isEmpty { return }
-    let texts = LogTail.inOrder(lines).compactMap { line in
-      formatter.line(line.text, of: line.member, receivedAt: "            ")
-    }
-    let isWritten = Files.writeAll(STDOUT_FILENO, texts.map { $0 + "\n" }.joined())
-    // A reader such as `head` has gone.
-    if !isWritten { Glibc.exit(0) }
-  }
-}
-
-/// Reads the end of a log file, and what is appended to it.
-struct LogTail {
-  struct Line: Equatable {
-    let member: Int
-    /// The time stamp, or that of the line before.
-    let stamp: String
-    let text: String
-  }
-
-  /// The most that is read back for the first lines.
-  private static let tailBytesMax = 16 << 20
-
-  let member: Int
-  let path: String
-  private var offset = 0
-  private var identity: FileIdentity?
-  private var stamp = ""
-  private var splitter = LineSplitter()
-
-  init(member: Int, path: String) {
-    self.member = member
-    self.path = path
-  }
-
-  /// Lines of several members, by time; each member's own lines keep their order.
-  static func inOrder(_ lines: [Line]) -> [Line] {
-    lines.enumerated()
-      .sorted { ($0.element.stamp, $0.offset) < ($1.element.stamp, $1.offset) }
-      .map(\.element)
-  }
-
-  mutating func lastLines(_ count: Int) -> [Line] {
-    guard let status = try? FileStatus(path) else { return [] }
-    identity = status.identity
-    offset = max(0, status.byteCount - Self.tailBytesMax)
-    let startsInside = offset > 0
-    var lines = read()
-    if startsInside && !lines.isEmpty { lines.removeFirst() }
-    return lines.suffix(count)
-  }
-
-  mutating func newLines() -> [Line] {
-    guard let status = try? FileStatus(path) else { return [] }
-    // The launcher has begun a new file, or somebody has emptied this one.
-    if status.identity != identity || status.byteCount < offset {
-      identity = status.identity
-      offset = 0
-    }
-    return status.byteCount == offset ? [] : read()
-  }
-
-  private mutating func read() -> [Line] {
-    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { return [] }
-    defer { close(descriptor) }
-    var chunk = [UInt8](repeating: 0, count: 256 * 1024)
-    var lines: [Line] = []
-    while true {
-      let count = pread(descriptor, &chunk, chunk.count, offset)
-      if count <= 0 { return lines }
-      offset += count
-      let texts = chunk.withUnsafeBytes { bytes in
-        splitter.split(UnsafeRawBufferPointer(rebasing: bytes[..<count]))
-      }
-      for text in texts { lines.append(line(text)) }
-    }
-  }
-
-  private mutating func line(_ text: String) -> Line {
-    if let range = text.firstRange(of: "\"ts\":\"") {
-      stamp = String(text[range.upperBound...].prefix { $0 != "\"" })
-    }
-    return Line(member: member, stamp: stamp, text: text)
+  private func show(_ lines: [String]) {
+    // A failure means that a reader such as `head` has gone.
+    if !Files.writeAll(STDOUT_FILENO, lines.map { $0 + "\n" }.joined()) { Glibc.exit(0) }
   }
 }

@@ -40,6 +40,14 @@ enum ControlClient {
     }
   }
 
+  static func status(of cluster: any ClusterLocation) throws(ControlError) -> ClusterReport {
+    guard
+      case .status(let report) = try perform(
+        ControlRequest(.status), cluster: cluster, onNote: { _ in })
+    else { throw ControlError("the launcher returned no status") }
+    return report
+  }
+
   private static func openSocket(_ cluster: any ClusterLocation) throws(ControlError)
     -> ControlSocket
   {

@@ -17,6 +17,7 @@ final class RelayedConnection {
   private var dialed: StreamConnection?
   private var connector: Connector?
   private var onFinish: (() -> Void)?
+  private var onHalfClose: ((RelayedConnection) -> Void)?
 
   init(_ accepted: StreamConnection, to target: String, at address: StreamAddress) {
     self.accepted = accepted
@@ -27,8 +28,10 @@ final class RelayedConnection {
   }
 
   /// Nothing is forwarded until ``setDelay(_:)`` allows it.
-  func start(onFinish: @escaping () -> Void) {
-    self.onFinish = onFinish
+  ///
+  /// - Parameter onHalfClose: called if the caller finishes sending before that.
+  func start(onFinish: @escaping () -> Void, onHalfClose: @escaping (RelayedConnection) -> Void) {
+    (self.onFinish, self.onHalfClose) = (onFinish, onHalfClose)
     for direction in [inward, outward] { direction.onEnd = { [weak self] in self?.finishIfDone() } }
     inward.read(from: accepted)
     outward.write(to: accepted)
@@ -47,11 +50,12 @@ final class RelayedConnection {
   }
 
   private func finishIfDone() {
-    // Attempts that are given up during a cut would otherwise use up the descriptors.
-    let isAbandoned = connector == nil && inward.hasEnded
+    if connector == nil, inward.hasEnded { onHalfClose.take()?(self) }
     // A client may close its half and go on reading, but a member never does.
-    if isAbandoned || outward.isDrained || (inward.isDrained && inward.isBroken) { finish() }
+    if outward.isDrained || inward.isBroken && (inward.isDrained || connector == nil) { finish() }
   }
+
+  func abandonIfUndialed() { if connector == nil { finish() } }
 
   private func finish() {
     guard let onFinish = onFinish.take() else { return }

@@ -5,6 +5,11 @@ import ApusConfiguration
 /// Listens on the members' advertised ports, and relays to hidden ports on which they listen
 /// instead. Loop thread only.
 final class RelayedNetwork {
+  /// A client that makes one connection for each call counts as connected for this long.
+  private static let clientMemory = Duration.seconds(5)
+  /// Clients' attempts that are given up during a cut would otherwise use up the descriptors.
+  private static let halfClosedMax = 256
+
   var faults: [NetworkFault] = [] { didSet { applyFaults(to: Array(connections.values)) } }
   /// The running members by the ID of their session.
   var sessions: [Int32: String] = [:]
@@ -13,6 +18,9 @@ final class RelayedNetwork {
   private var hidden: [String: (client: PortClaim, peer: PortClaim)] = [:]
   private var listeners: [String: [Listener]] = [:]
   private var connections: [ObjectIdentifier: RelayedConnection] = [:]
+  private var lastClients: [String: Instant] = [:]
+  /// Connections that were opened and half-closed during a cut, oldest first.
+  private var halfClosed: [RelayedConnection] = []
 
   init(loop: EventLoop) {
     self.loop = loop
@@ -63,10 +71,28 @@ final class RelayedNetwork {
       let id = ObjectIdentifier(connection)
       connection.caller = caller
       connections[id] = connection
-      connection.start { self.connections[id] = nil }
+      connection.start {
+        self.connections[id] = nil
+        if caller == .client { self.lastClients[name] = .now }
+      } onHalfClose: {
+        self.hold($0)
+      }
       applyFaults(to: [connection])
     }
     listeners[name, default: []].append(listener)
+  }
+
+  /// The relay cannot tell a client that has left from one that only has finished sending. A
+  /// member never does the latter.
+  private func hold(_ connection: RelayedConnection) {
+    guard connection.caller == .client else { return connection.abandonIfUndialed() }
+    halfClosed.append(connection)
+    if halfClosed.count > Self.halfClosedMax { halfClosed.removeFirst().abandonIfUndialed() }
+  }
+
+  func hasClients(_ name: String) -> Bool {
+    lastClients[name].map { Instant.now < $0 + Self.clientMemory } == true
+      || connections.values.contains { $0.caller == .client && $0.target == name }
   }
 
   private func applyFaults(to connections: [RelayedConnection]) {

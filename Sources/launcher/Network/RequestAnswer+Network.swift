@@ -2,7 +2,9 @@ import ApusConfiguration
 
 extension RequestAnswer {
   /// Carries out `isolate`, `partition` and `delay`.
-  func disturb(_ chosen: [Int], _ supervisor: isolated Supervisor) async throws(ControlError) {
+  func disturb(_ chosen: [ManagedMember], _ supervisor: isolated Supervisor)
+    async throws(ControlError)
+  {
     let others = try await members(called: request.others, supervisor)
     let network = try network(of: supervisor)
     guard request.atClients || network.canIdentifyCallers else {
@@ -10,13 +12,13 @@ extension RequestAnswer {
         "this kernel does not report the owners of connections; load its module tcp_diag, or use --clients"
       )
     }
-    let names = chosen.map { supervisor.members[$0].plan.name }
+    let names = chosen.map { $0.name }
     var side: NetworkFault.Side = request.atClients ? .clients : .otherMembers
     if request.verb == .partition {
-      guard chosen.count < supervisor.present.count, !others.contains(where: chosen.contains) else {
+      guard chosen.count < supervisor.members.count, !others.contains(where: chosen.contains) else {
         throw ControlError("a partition needs two sides; name different members for each")
       }
-      if !others.isEmpty { side = .members(others.map { supervisor.members[$0].plan.name }) }
+      if !others.isEmpty { side = .members(others.map { $0.name }) }
     }
     for group in request.verb == .partition ? [names] : names.map({ [$0] }) {
       let fault = NetworkFault(members: group, side: side, delay: request.time)
@@ -24,25 +26,25 @@ extension RequestAnswer {
       let kept = network.faults.filter {
         ($0.members, $0.side, $0.delay == nil) != (group, side, fault.delay == nil)
       }
+      report("\(fault)", isFault: true, supervisor)
       network.faults = kept + [fault]
-      report("\(fault)", supervisor)
     }
   }
 
-  func heal(_ chosen: [Int], _ supervisor: isolated Supervisor) throws(ControlError) {
+  func heal(_ chosen: [ManagedMember], _ supervisor: isolated Supervisor) throws(ControlError) {
     let network = try network(of: supervisor)
-    let names = chosen.map { supervisor.members[$0].plan.name }
+    let names = chosen.map { $0.name }
     let healed = network.faults.filter {
       request.members.isEmpty || $0.names.contains(where: names.contains)
     }
     if healed.isEmpty, namesRole(supervisor), let fault = network.faults.first {
       throw ControlError(
-        "no fault names \(supervisor.names(chosen)); to end \"\(fault)\", run: launcher heal "
+        "no fault names \(chosen.names()); to end \"\(fault)\", run: launcher heal "
           + fault.members[0] + supervisor.configOption)
     }
-    network.faults.removeAll(where: healed.contains)
     if healed.isEmpty { session.send(.note("there is nothing to heal")) }
-    for fault in healed { report("healed: \(fault)", supervisor) }
+    for fault in healed { report("healed: \(fault)", isFault: false, supervisor) }
+    network.faults.removeAll(where: healed.contains)
   }
 
   private func network(of supervisor: isolated Supervisor) throws(ControlError) -> RelayedNetwork {
@@ -52,7 +54,8 @@ extension RequestAnswer {
         + "\(supervisor.cluster.path), then stop and start the launcher")
   }
 
-  private func report(_ text: String, _ supervisor: isolated Supervisor) {
+  private func report(_ text: String, isFault: Bool, _ supervisor: isolated Supervisor) {
+    supervisor.journal?.note(text, isFault: isFault)
     supervisor.console.print(supervisor.formatter.clusterEvent(text, at: Clock.timeOfDay()))
     session.send(.note(text))
   }

@@ -4,8 +4,8 @@ import ApusConfiguration
 /// The present cluster.conf, after a check that a restart can apply it to the running cluster.
 struct EditedFile {
   let file: ClusterFile
-  /// The file's entry for each member, by the member's position in the supervisor.
-  let plans: [Int: MemberPlan]
+  /// The file's entry for each member of the running cluster.
+  let plans: [ManagedMember: MemberPlan]
   /// Members that the file lists but that have not been added to the cluster.
   let unadded: [MemberPlan]
 
@@ -21,23 +21,23 @@ struct EditedFile {
     guard let file = outcome.file else {
       throw refusal(outcome.mistakes.map { $0.description(path: path) })
     }
-    var plans: [Int: MemberPlan] = [:]
-    for index in supervisor.present {
-      plans[index] = file.members.first { $0.name == supervisor.members[index].plan.name }
+    var plans: [ManagedMember: MemberPlan] = [:]
+    for member in supervisor.members {
+      plans[member] = file.members.first { $0.name == member.name }
     }
     let edited = EditedFile(
       file: file, plans: plans, unadded: file.members.filter { !plans.values.contains($0) })
     try edited.checkCluster(supervisor)
     try edited.checkWALsAreSeparate(supervisor)
-    let problems = supervisor.present.flatMap { edited.problems(of: $0, supervisor) }
+    let problems = supervisor.members.flatMap { edited.problems(of: $0, supervisor) }
     guard problems.isEmpty else { throw refusal(problems) }
     return edited
   }
 
   /// How the file differs from the settings with which a member was last started.
-  func changes(of index: Int, _ supervisor: isolated Supervisor) -> [SettingChange] {
-    guard let plan = plans[index] else { return [] }
-    return SettingChange.all(from: supervisor.members[index].plan, to: plan)
+  func changes(of member: ManagedMember) -> [SettingChange] {
+    guard let plan = plans[member] else { return [] }
+    return SettingChange.all(from: member.plan, to: plan)
   }
 
   private static func refusal(_ lines: [String]) -> ControlError {
@@ -49,7 +49,7 @@ struct EditedFile {
   /// The members' data is bound to these settings, so a restart cannot change them.
   private func checkCluster(_ supervisor: isolated Supervisor) throws(ControlError) {
     let running = supervisor.cluster
-    let members = supervisor.present.map { supervisor.members[$0].plan } + unadded
+    let members = supervisor.members.map { $0.plan } + unadded
     var problems = ClusterIdentity(
       token: running.token,
       members: members.map { .init(name: $0.name, peerURL: $0.peerURL.description) },
@@ -78,7 +78,7 @@ struct EditedFile {
     func directory(_ plan: MemberPlan) -> String {
       Files.realPath(Path.withoutTrailingSlashes(file.acknowledgedPath(of: plan)))
     }
-    let all = file.members + supervisor.present.map { supervisor.members[$0].plan }
+    let all = file.members + supervisor.members.map { $0.plan }
     for plan in file.members {
       guard let flag = plan.flags.first(where: { $0.name == "wal-dir" }) else { continue }
       let names = Set(all.filter { directory($0) == directory(plan) }.map(\.name)).sorted()
@@ -90,11 +90,11 @@ struct EditedFile {
     }
   }
 
-  private func problems(of index: Int, _ supervisor: isolated Supervisor) -> [String] {
-    guard let plan = plans[index], !changes(of: index, supervisor).isEmpty else { return [] }
-    let before = supervisor.members[index].plan
+  private func problems(of member: ManagedMember, _ supervisor: isolated Supervisor) -> [String] {
+    guard let plan = plans[member], !changes(of: member).isEmpty else { return [] }
+    let before = member.plan
     let place = "\(file.path):\(plan.line): member \(plan.name)"
-    var problems = changes(of: index, supervisor).compactMap { change in
+    var problems = changes(of: member).compactMap { change in
       change.refusal.map { "\(place) cannot be restarted with \(change.name), because \($0)" }
     }
     if let refusal = try? supervisor.invocation(file.arguments(for: plan)).refusal {

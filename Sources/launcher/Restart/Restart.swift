@@ -7,9 +7,9 @@ struct Restart {
   private let session: ControlSession
   private let edited: EditedFile
   /// The members that this request has started, each with the number of that start.
-  private var started: [(index: Int, run: Int)] = []
+  private var started: [(member: ManagedMember, run: Int)] = []
   /// Those that have been reported as ready.
-  private var ready: Set<Int> = []
+  private var ready: Set<ManagedMember> = []
 
   private static let serveSecondsMin = 30
   private static let pollTime: Duration = .milliseconds(200)
@@ -19,7 +19,7 @@ struct Restart {
   private static let silentStartTime: Duration = .seconds(10)
 
   static func perform(
-    _ chosen: [Int], for session: ControlSession, _ supervisor: isolated Supervisor
+    _ chosen: [ManagedMember], for session: ControlSession, _ supervisor: isolated Supervisor
   ) async throws(ControlError) {
     var restart = Restart(session: session, edited: try EditedFile.read(for: supervisor))
     try restart.adoptFile(supervisor)
@@ -36,11 +36,11 @@ struct Restart {
     let file = edited.file
     try supervisor.maintainCertificates(of: file)
     supervisor.cluster = file
-    let outdated = supervisor.present.filter {
-      supervisor.members[$0].planner.policy != file.restart
+    let outdated = supervisor.members.filter {
+      $0.planner.policy != file.restart
     }
-    for index in outdated {
-      supervisor.members[index].planner = RestartPlanner(policy: file.restart)
+    for member in outdated {
+      member.planner = RestartPlanner(policy: file.restart)
     }
     if !outdated.isEmpty { note("restart changes to \"\(file.restart.rawValue)\" for all members") }
     // An add or a replace that is under way may be about to start that member.
@@ -52,98 +52,101 @@ struct Restart {
   }
 
   private mutating func run(
-    _ chosen: [Int], _ supervisor: isolated Supervisor
+    _ chosen: [ManagedMember], _ supervisor: isolated Supervisor
   ) async throws(ControlError) {
-    let down = chosen.filter { !supervisor.members[$0].phase.isAlive }
-    let serving = chosen.filter { supervisor.state(of: $0) == .running }
+    let down = chosen.filter { !$0.phase.isAlive }
+    let serving = chosen.filter { $0.state == .running }
     // Members that do not serve come first, because the quorum may need them afterwards.
     var remaining = chosen.filter { !down.contains($0) && !serving.contains($0) } + serving
     do throws(ControlError) {
       if !Preflight.holdsData(edited.file) { supervisor.beginAnewWithoutData() }
-      for index in down { try start(index, supervisor) }
+      for member in down { try start(member, supervisor) }
       try await waitUntilReady(supervisor)
-      while let index = remaining.first {
-        try await stop(index, supervisor)
-        try start(index, supervisor)
+      while let member = remaining.first {
+        try await stop(member, supervisor)
+        try start(member, supervisor)
         remaining.removeFirst()
         try await waitUntilReady(supervisor)
       }
     } catch {
       if remaining.isEmpty { throw error }
-      throw ControlError("\(error)\nNot restarted: \(supervisor.names(remaining))")
+      throw ControlError("\(error)\nNot restarted: \(remaining.names())")
     }
     noteWhatIsLeft(supervisor)
   }
 
   private func noteWhatIsLeft(_ supervisor: isolated Supervisor) {
-    for (index, _) in started where !ready.contains(index) {
-      let lost = supervisor.unreachable(from: index)
+    for (member, _) in started where !ready.contains(member) {
+      let lost = supervisor.unreachable(from: member)
       let reason =
         lost.isEmpty
-        ? "not running: \(supervisor.names(supervisor.absentVoters))"
-        : "cut off from: \(supervisor.names(lost))"
+        ? "not running: \(supervisor.absentVoters.names())"
+        : "cut off from: \(lost.names())"
       note(
-        "\(supervisor.names([index])) was started\(pid(index, supervisor)) and waits for a quorum; "
+        "\(member.name) was started\(pid(member)) and waits for a quorum; "
           + reason)
     }
-    let outdated = supervisor.present.filter { !edited.changes(of: $0, supervisor).isEmpty }
+    let outdated = supervisor.members.filter { !edited.changes(of: $0).isEmpty }
     if outdated.isEmpty { return }
     note(
       "\(edited.file.path) has changes for other members; to apply them, run: launcher restart "
-        + supervisor.names(outdated, separator: " ") + supervisor.configOption)
+        + outdated.names(separator: " ") + supervisor.configOption)
   }
 
   // MARK: Stop and start
 
-  private func stop(_ index: Int, _ supervisor: isolated Supervisor) async throws(ControlError) {
-    guard supervisor.members[index].phase.isAlive else { return }
+  private func stop(_ member: ManagedMember, _ supervisor: isolated Supervisor)
+    async throws(ControlError)
+  {
+    guard member.phase.isAlive else { return }
     // While it runs, it still knows what it has acknowledged.
-    if (try? supervisor.isEmptied(index)) == true {
-      throw ControlError("\(supervisor.names([index])) \(supervisor.emptiedAdvice(index))")
+    if (try? supervisor.isEmptied(member)) == true {
+      throw ControlError("\(member.name) \(supervisor.emptiedAdvice(member))")
     }
-    try checkQuorum(without: index, supervisor)
-    supervisor.announce("is being restarted on request", index)
-    note(await supervisor.stop(index))
+    try checkQuorum(without: member, supervisor)
+    supervisor.announceAction("is being restarted on request", member)
+    note(await supervisor.stop(member))
   }
 
   /// A short outage is the user's choice. It is refused if there is reason to doubt that the member
   /// will return, unless the cluster is so small that every restart interrupts it.
   private func checkQuorum(
-    without index: Int, _ supervisor: isolated Supervisor
+    without member: ManagedMember, _ supervisor: isolated Supervisor
   ) throws(ControlError) {
     let absent = supervisor.voters.filter {
-      supervisor.state(of: $0) != .running || supervisor.isCutOff($0)
+      $0.state != .running || supervisor.isCutOff($0)
     }
-    guard supervisor.hasQuorum(without: absent), !supervisor.hasQuorum(without: absent + [index])
+    guard supervisor.hasQuorum(without: absent), !supervisor.hasQuorum(without: absent + [member])
     else { return }
-    let name = supervisor.names([index])
+    let name = member.name
     let isDoubtful =
-      !edited.changes(of: index, supervisor).isEmpty
-      || absent.contains { supervisor.members[$0].hasFailedToStart }
+      !edited.changes(of: member).isEmpty
+      || absent.contains { $0.hasFailedToStart }
     if isDoubtful, !absent.isEmpty {
       throw ControlError(
         "the cluster would have no quorum if \(name) failed to start; first run: launcher restart "
-          + supervisor.names(absent, separator: " ") + supervisor.configOption)
+          + absent.names(separator: " ") + supervisor.configOption)
     }
     note("the cluster has no quorum while \(name) restarts")
   }
 
-  private mutating func start(_ index: Int, _ supervisor: isolated Supervisor) throws(ControlError)
+  private mutating func start(_ member: ManagedMember, _ supervisor: isolated Supervisor)
+    throws(ControlError)
   {
-    guard !supervisor.endIsRequested, !supervisor.members[index].phase.isAlive,
-      !supervisor.departed.contains(index), supervisor.departing != index,
-      let plan = edited.plans[index]
+    guard !supervisor.endIsRequested, !member.phase.isAlive,
+      supervisor.members.contains(member), !member.isLeaving,
+      let plan = edited.plans[member]
     else {
       throw ControlError(
-        "\(supervisor.names([index])) was not restarted, because another request took precedence")
+        "\(member.name) was not restarted, because another request took precedence")
     }
-    for change in edited.changes(of: index, supervisor) {
-      supervisor.announce(change.description, index)
+    for change in edited.changes(of: member) {
+      supervisor.announce(change.description, member)
       note("\(plan.name): \(change)")
     }
-    supervisor.members[index].adopt(plan, of: edited.file)
-    supervisor.spawn(index)
-    started.append((index, supervisor.members[index].starts))
+    member.adopt(plan, of: edited.file)
+    supervisor.spawn(member)
+    started.append((member, member.starts))
   }
 
   // MARK: Outcome
@@ -155,70 +158,73 @@ struct Restart {
     let began = Instant.now
     var nextProgress = Self.progressTime
     // A failure is kept, because `restart: always` may start the member again meanwhile.
-    var failures: [Int: String] = [:]
+    var failures: [ManagedMember: String] = [:]
     while true {
       if supervisor.endIsRequested { throw ControlError("the launcher is stopping the cluster") }
       let waited = Instant.now - began
-      var late: [Int] = []
-      for (index, run) in started where failures[index] == nil {
-        let name = supervisor.names([index])
-        if let failure = failure(of: index, run: run, supervisor) {
-          failures[index] = "\(name) \(failure)"
-        } else if supervisor.members[index].phase == .running {
-          if ready.insert(index).inserted {
-            note("\(name) serves clients\(pid(index, supervisor))")
+      var late: [ManagedMember] = []
+      for (member, run) in started where failures[member] == nil {
+        let name = member.name
+        if let failure = failure(of: member, run: run, supervisor) {
+          failures[member] = "\(name) \(failure)"
+        } else if member.phase == .running {
+          if ready.insert(member).inserted {
+            note("\(name) serves clients\(pid(member))")
           }
-        } else if lacksOnlyQuorum(index, supervisor) {
+        } else if lacksOnlyQuorum(member, supervisor) {
           continue
         } else if waited < .seconds(seconds) {
-          late.append(index)
+          late.append(member)
         } else {
-          failures[index] = "\(name) is not ready after \(seconds) s\(logAdvice(index, supervisor))"
+          failures[member] =
+            "\(name) is not ready after \(seconds) s\(logAdvice(member, supervisor))"
         }
       }
       if late.isEmpty { break }
       if waited >= nextProgress {
         nextProgress = waited + Self.progressTime
-        note("waiting for \(supervisor.names(late)) (\(waited.components.seconds) s)")
+        note("waiting for \(late.names()) (\(waited.components.seconds) s)")
       }
       supervisor.pollRoles()
-      await supervisor.wait(atMost: Self.pollTime) { [late] supervisor in
-        late.contains { supervisor.members[$0].phase != .starting }
+      await supervisor.wait(atMost: Self.pollTime) { [late] in
+        late.contains { $0.phase != .starting }
       }
     }
     if failures.isEmpty { return }
-    throw ControlError(started.compactMap { failures[$0.index] }.joined(separator: "\n"))
+    throw ControlError(started.compactMap { failures[$0.member] }.joined(separator: "\n"))
   }
 
-  private func lacksOnlyQuorum(_ index: Int, _ supervisor: isolated Supervisor) -> Bool {
-    let absent = supervisor.absentVoters + supervisor.unreachable(from: index)
+  private func lacksOnlyQuorum(_ member: ManagedMember, _ supervisor: isolated Supervisor) -> Bool {
+    let absent = supervisor.absentVoters + supervisor.unreachable(from: member)
     guard !supervisor.hasQuorum(without: absent) else { return false }
-    return supervisor.members[index].hasCampaigned
-      || Instant.now - supervisor.members[index].startedAt >= Self.silentStartTime
+    return member.run.hasCampaigned
+      || Instant.now - member.run.startedAt >= Self.silentStartTime
   }
 
   /// Nil while that start's process is starting or serving.
-  private func failure(of index: Int, run: Int, _ supervisor: isolated Supervisor) -> String? {
-    let advice = logAdvice(index, supervisor)
-    guard supervisor.members[index].starts == run else { return "has exited\(advice)" }
-    let phase = supervisor.members[index].phase
+  private func failure(of member: ManagedMember, run: Int, _ supervisor: isolated Supervisor)
+    -> String?
+  {
+    let advice = logAdvice(member, supervisor)
+    guard member.starts == run else { return "has exited\(advice)" }
+    let phase = member.phase
     switch phase {
     case .starting, .running: return nil
-    case .emptied: return supervisor.emptiedAdvice(index)
-    case .failed: return "cannot be started: \(supervisor.members[index].endReason)"
+    case .emptied: return supervisor.emptiedAdvice(member)
+    case .failed: return "cannot be started: \(member.run.endReason)"
     case .exited(let exit):
-      return "has exited with \(exitText(exit)): \(supervisor.members[index].endReason)\(advice)"
+      return "has exited with \(exitText(exit)): \(member.run.endReason)\(advice)"
     case .notStarted, .paused, .stopping, .killing, .stopped, .killed:
       return "is \(phase.text), because another request took precedence"
     }
   }
 
-  private func logAdvice(_ index: Int, _ supervisor: isolated Supervisor) -> String {
-    "; see: launcher logs \(supervisor.names([index]))\(supervisor.configOption)"
+  private func logAdvice(_ member: ManagedMember, _ supervisor: isolated Supervisor) -> String {
+    "; see: launcher logs \(member.name)\(supervisor.configOption)"
   }
 
-  private func pid(_ index: Int, _ supervisor: isolated Supervisor) -> String {
-    supervisor.members[index].child.map { " (pid \($0.pid))" } ?? ""
+  private func pid(_ member: ManagedMember) -> String {
+    member.pid.map { " (pid \($0))" } ?? ""
   }
 
   private func note(_ text: String) { session.send(.note(text)) }

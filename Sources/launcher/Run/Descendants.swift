@@ -8,6 +8,26 @@ struct Descendants {
   /// Tells a process that waits here that its parent has died.
   static let orphanSignal = SIGUSR1
 
+  /// How a child has ended.
+  struct End {
+    let pid: Int32
+    /// As a shell reports it.
+    let status: Int32
+    var wasInterrupted = false
+
+    /// A shell goes on with its loop after Ctrl-C, unless its child has died of SIGINT (bash(1), SIGNALS).
+    func passOn() -> Never {
+      if wasInterrupted {
+        var interrupt = sigset_t()
+        sigaddset(&interrupt, SIGINT)
+        signal(SIGINT, SIG_DFL)
+        sigprocmask(SIG_UNBLOCK, &interrupt, nil)
+        raise(SIGINT)
+      }
+      exit(status)
+    }
+  }
+
   private var signals = sigset_t()
   /// A shell that has replaced itself with the launcher may have left it children.
   private let inherited = Descendants.children
@@ -64,13 +84,16 @@ struct Descendants {
 
   /// Passes signals on to a child until it or `other` exits.
   ///
-  /// - Returns: that process and its status as a shell reports it; nil after ``orphanSignal``.
-  func wait(for child: Int32, or other: Int32? = nil) -> (pid: Int32, status: Int32)? {
+  /// - Returns: nil after ``orphanSignal``.
+  func wait(for child: Int32, or other: Int32? = nil) -> End? {
     var (signals, info, status) = (signals, siginfo_t(), Int32(0))
     while true {
       while case let pid = waitpid(-1, &status, WNOHANG), pid > 0 {
         guard pid == child || pid == other else { continue }
-        return (pid, status & 0x7f == 0 ? status >> 8 & 0xff : 128 + status & 0x7f)
+        let number = status & 0x7f
+        return End(
+          pid: pid, status: number == 0 ? status >> 8 & 0xff : 128 + number,
+          wasInterrupted: number == SIGINT)
       }
       switch sigwaitinfo(&signals, &info) {
       case Self.orphanSignal: return nil
@@ -87,6 +110,12 @@ struct Descendants {
     var info = siginfo_t()
     guard waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0 else { return [] }
     return ProcessTable.children(of: getpid())
+  }
+
+  /// Kills a child that has not been collected yet.
+  func end(_ child: Int32) {
+    kill(child, SIGKILL)
+    waitpid(child, nil, 0)
   }
 
   /// Kills one generation after another. A child's ID cannot be reused until it has been collected.

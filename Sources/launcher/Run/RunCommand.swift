@@ -20,12 +20,16 @@ struct RunCommand: ParsableCommand {
 
         launcher run -- go test ./...
         launcher run --config cluster.conf -- bash
+        launcher run --members 1 --port 2379 -- pytest
         launcher run --faults --seed 7 -- ./soak-test
       """)
 
-  @Option(
-    name: .long, help: "Take the members and settings of this file, but not its ports or data.")
-  var config: String?
+  private static let timelineLinesMax = 60
+
+  @OptionGroup var layout: ClusterLayout
+
+  @Flag(help: "Keep the data and the logs, and print their folder.")
+  var keep = false
 
   @Flag(help: "Inject random faults, one at a time, and print them to standard error.")
   var faults = false
@@ -33,6 +37,7 @@ struct RunCommand: ParsableCommand {
   @Option(help: "Repeat the faults of an earlier run. (default: random)")
   var seed: UInt64?
 
+  @OptionGroup var faultOptions: FaultOptions
   @OptionGroup var server: ServerOption
   @OptionGroup var limit: WaitLimit
 
@@ -44,53 +49,90 @@ struct RunCommand: ParsableCommand {
 
   func validate() throws {
     if command.isEmpty { throw ValidationError("Specify a command: launcher run -- COMMAND") }
-    if seed != nil && !faults { throw ValidationError("--seed requires --faults.") }
+    if let option = seed == nil ? faultOptions.arguments.first : "--seed", !faults {
+      throw ValidationError("\(option) requires --faults.")
+    }
   }
 
   func run() throws {
     let descendants = try Descendants()
-    if guardian { throw ExitCode(try guardCluster(descendants)) }
-    defer { descendants.killAll() }
-    let pid = try descendants.start(
-      Descendants.launcher(["run", "--guardian"]) + ProcessArguments.bytes.dropFirst(2),
-      deathSignal: Descendants.orphanSignal)
-    throw ExitCode(descendants.wait(for: pid)?.status ?? 1)
+    let end: Descendants.End?
+    if guardian {
+      end = try guardCluster(descendants)
+    } else {
+      defer { descendants.killAll() }
+      let pid = try descendants.start(
+        Descendants.launcher(["run", "--guardian"]) + ProcessArguments.bytes.dropFirst(2),
+        deathSignal: Descendants.orphanSignal)
+      end = descendants.wait(for: pid)
+    }
+    end?.passOn()
+    throw ExitCode(1)
   }
 
-  private func guardCluster(_ descendants: Descendants) throws -> Int32 {
+  private func guardCluster(_ descendants: Descendants) throws -> Descendants.End? {
     // The guardian leaves the caller's process group, which test runners kill as a whole. The
     // command needs that group for the terminal. A group from outside the PID namespace has no ID.
     let group = getpgrp() > 0 ? getpgrp() : nil
     if group != nil { setpgid(0, 0) }
     let program = try server.program()
     // The file's paths must be absolute, because its copy is in another folder.
-    let model = try config.map {
+    let model = try layout.config.map {
       try ClusterFileLoader.load(Path.join(Files.realPath("."), $0), showsWarnings: true)
     }
-    if faults, let model, model.members.count < 3 {
-      throw failure("--faults needs three members to keep a majority; add some to \(model.path)")
+    if faults, model?.members.count ?? layout.members ?? 3 < 3 {
+      let remedy = model.map { "add some to \($0.path)" } ?? "raise --members"
+      throw failure("--faults needs three members to keep a majority; \(remedy)")
     }
-    let cluster = try TemporaryCluster(like: model)
-    cluster.enterEnvironment()
+    let cluster = try TemporaryCluster(
+      like: model, count: layout.members ?? 3, firstPort: layout.port)
+    cluster.enterEnvironment(endpointsVariable: layout.endpointsVariable)
     let seed = faults ? seed ?? UInt64.random(in: 1...999_999) : nil
     let outcome = Result { try runCommand(on: cluster, program, seed, group, descendants) }
     descendants.killAll()
-    let hasFailed = ((try? outcome.get()) ?? 0) != 0
-    do { try cluster.remove(keepingLogs: hasFailed) } catch {
+    finish(cluster, after: try? outcome.get(), seed: seed)
+    return try outcome.get()
+  }
+
+  private func finish(_ cluster: TemporaryCluster, after end: Descendants.End?, seed: UInt64?) {
+    let hasFailed = (end?.status ?? 0) != 0
+    let timeline = hasFailed || faults ? timeline(of: cluster) : []
+    if faults, timeline.isEmpty {
+      printError(
+        "launcher: no fault was injected, because the command ended too soon after its first connection, or made none"
+      )
+    }
+    do { if !keep { try cluster.remove(keepingLogs: hasFailed) } } catch {
       printError("launcher: \(error); delete \(cluster.folder) by hand")
     }
     if hasFailed {
-      if let seed { printError(FaultsCommand.advice(seed: seed)) }
+      if !timeline.isEmpty, end?.wasInterrupted == false {
+        printError(
+          "launcher: the last faults and events (launcher logs --events \(cluster.folder) shows more):"
+        )
+        Files.writeAll(
+          STDERR_FILENO, timeline.suffix(Self.timelineLinesMax).map { $0 + "\n" }.joined())
+      }
+      if let seed { printError(FaultsCommand.advice(seed: seed, faultOptions)) }
       printError("launcher: the run failed; the members' logs are in \(cluster.folder)")
     }
-    return try outcome.get() ?? 1
+    if keep { printError("launcher: the data is in \(cluster.folder)") }
   }
 
-  /// - Returns: the exit status; nil if the user's process has been killed.
+  /// The faults and the members' events, from the first fault until the command has ended.
+  private func timeline(of cluster: TemporaryCluster) -> [String] {
+    guard let folder = try? LogFolder(cluster.folder) else { return [] }
+    var logs = MergedLogs(
+      folder, members: folder.memberNames, style: .pretty, showsOnlyEvents: true,
+      palette: Palette(descriptor: STDERR_FILENO))
+    return logs.last(Self.timelineLinesMax).drop { !$0.isFault }.map(\.text)
+  }
+
+  /// - Returns: nil if the user's process has been killed.
   private func runCommand(
     on cluster: TemporaryCluster, _ program: String, _ seed: UInt64?, _ group: Int32?,
     _ descendants: Descendants
-  ) throws -> Int32? {
+  ) throws -> Descendants.End? {
     let log = cluster.file.logPath(of: "launcher")
     let timeout = "--timeout=\(limit.timeout)"
     let supervisor = try descendants.start(
@@ -99,17 +141,51 @@ struct RunCommand: ParsableCommand {
     let waiter = try descendants.start(
       Descendants.launcher(["wait", "--all", timeout]), group: group)
     guard let start = descendants.wait(for: waiter, or: supervisor) else { return nil }
-    guard start == (waiter, 0) else {
+    guard start.pid == waiter, start.status == 0 else {
       Files.writeAll(STDERR_FILENO, try Files.read(log))
-      return max(1, start.status)
+      return start.status == 0 ? Descendants.End(pid: start.pid, status: 1) : start
     }
     let injector = try seed.map { seed in
-      printError(FaultsCommand.advice(seed: seed))
-      return try descendants.start(Descendants.launcher([FaultsCommand.name, String(seed)]))
+      printError(FaultsCommand.advice(seed: seed, faultOptions))
+      return try descendants.start(
+        Descendants.launcher([FaultsCommand.name, String(seed)] + faultOptions.arguments))
     }
     // The parsed words have lost any bytes that are not UTF-8.
     let pid = try descendants.start(ProcessArguments.bytes.suffix(command.count), group: group)
     // The injector exits only after an error. A test without its faults must not pass.
-    return descendants.wait(for: pid, or: injector)?.status
+    let end = descendants.wait(for: pid, or: injector)
+    // It would report the end of the cluster as such an error.
+    if let injector, end?.pid != injector { descendants.end(injector) }
+    return end
+  }
+}
+
+/// The members of `launcher run`, and how the command finds them.
+struct ClusterLayout: ParsableArguments {
+  private static let membersMax = 15
+
+  @Option(help: "Take the members and settings of this file, but not its ports or data.")
+  var config: String?
+
+  @Option(help: ArgumentHelp("The number of members. (default: 3)", valueName: "count"))
+  var members: Int?
+
+  @Option(help: "The client port of the first member. (default: a free one)")
+  var port: UInt16?
+
+  @Option(help: ArgumentHelp("The variable that gets the members' URLs.", valueName: "name"))
+  var endpointsVariable = TemporaryCluster.endpointsVariable
+
+  func validate() throws {
+    if let members, config != nil || !(1...Self.membersMax).contains(members) {
+      throw ValidationError(
+        "--members must be from 1 to \(Self.membersMax), and excludes --config.")
+    }
+    if port == 0 { throw ValidationError("--port must be from 1 to 65535.") }
+    if endpointsVariable.isEmpty || endpointsVariable.contains("=")
+      || ["PATH", ClusterOption.variable].contains(endpointsVariable)
+    {
+      throw ValidationError("--endpoints-variable needs the name of a variable, such as ETCD_URLS.")
+    }
   }
 }

@@ -4,6 +4,8 @@ import Glibc
 
 /// A temporary folder with a cluster.conf whose members are on free ports of the loopback.
 struct TemporaryCluster {
+  static let endpointsVariable = "ETCDCTL_ENDPOINTS"
+
   let folder: String
   let file: ClusterFile
   private let claims: [PortClaim]
@@ -14,15 +16,23 @@ struct TemporaryCluster {
     "force-new-cluster",
   ]
 
-  /// - Parameter model: supplies the names and settings; nil gives three members with defaults.
-  init(like model: ClusterFile?) throws {
-    var claims: [PortClaim] = []
+  /// - Parameters:
+  ///   - model: supplies the names and settings; nil gives `count` members with defaults.
+  ///   - firstPort: the first member's client port; nil takes a free one.
+  init(like model: ClusterFile?, count: Int, firstPort: UInt16?) throws {
+    var (claims, fixedPort) = ([PortClaim](), firstPort)
+    let taken = (model?.ports ?? []).union(firstPort.map { [$0] } ?? [])
     func address(like url: EtcdURL?) throws -> String {
       // The user's certificates may be valid only for this name.
       let host = url.map(\.host).flatMap { Self.isLoopback($0) ? $0 : nil } ?? "127.0.0.1"
-      let claim = try PortClaim.free(on: host, except: model?.ports ?? [])
+      let claim = try fixedPort.map(PortClaim.init) ?? PortClaim.free(on: host, except: taken)
+      let port = fixedPort.take() ?? claim?.port ?? 0
+      let address = EtcdURL(scheme: url?.scheme ?? .http, host: host, port: port)
+      guard let claim, port != firstPort || !Preflight.isInUse(address) else {
+        throw failure("port \(port) is in use; stop what listens there, or choose another --port")
+      }
       claims.append(claim)
-      return EtcdURL(scheme: url?.scheme ?? .http, host: host, port: claim.port).description
+      return address.description
     }
     var lines = ["network: relayed"]
     if let model { lines.append("restart: \(model.restart.rawValue)") }
@@ -32,7 +42,7 @@ struct TemporaryCluster {
       model?.members.allSatisfy { $0.flags.contains(flag) } == true
     }
     lines += ["defaults:"] + Self.lines(of: defaults) + ["members:"]
-    for name in model?.memberNames ?? ["m1", "m2", "m3"] {
+    for name in model?.memberNames ?? (1...count).map({ "m\($0)" }) {
       let plan = model?.members.first { $0.name == name }
       lines += [
         "  - name: \"\(name)\"", "    client-url: \(try address(like: plan?.clientURL))",
@@ -65,15 +75,18 @@ struct TemporaryCluster {
   }
 
   /// Points the processes that this one starts at this cluster, and away from any other.
-  func enterEnvironment() {
+  func enterEnvironment(endpointsVariable: String) {
     let inherited = ProcessEnvironment.variables
-    var foreign = Self.omitted.map { FlagTable.environmentName(of: $0) } + ["ETCDCTL_DISCOVERY_SRV"]
+    var foreign =
+      Self.omitted.map { FlagTable.environmentName(of: $0) } + [
+        "ETCDCTL_DISCOVERY_SRV", Self.endpointsVariable,
+      ]
     var own = [
       ClusterOption.variable: file.path,
-      "ETCDCTL_ENDPOINTS": file.members.map(\.clientURL.description).joined(separator: ","),
       // At the end, because /usr/bin in front would hide a virtual environment.
       "PATH": (inherited["PATH"] ?? "/usr/bin:/bin") + ":\(Files.programDirectory):\(folder)",
     ]
+    own[endpointsVariable] = file.clientEndpoints
     for flag in file.clientCertificates?.flags ?? [] {
       own["ETCDCTL_" + flag.name.uppercased()] = flag.value
     }

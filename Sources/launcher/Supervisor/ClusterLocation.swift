@@ -12,6 +12,7 @@ protocol ClusterLocation {
 /// What the launcher keeps beside the members' data.
 extension ClusterLocation {
   func logPath(of name: String) -> String { Path.join(dataDirectory, name + ".log") }
+  var journalPath: String { Path.join(dataDirectory, "launcher.log.json") }
   var socketPath: String { Path.join(dataDirectory, "launcher.sock") }
   var lockPath: String { Path.join(dataDirectory, DataDirectoryLock.fileName) }
   var processesPath: String { Path.join(dataDirectory, "launcher.json") }

@@ -21,7 +21,7 @@ struct MembershipChange {
     guard let name = request.members.first, request.members.count == 1 else {
       throw ControlError("specify exactly one member to add")
     }
-    guard !supervisor.present.contains(where: { supervisor.members[$0].plan.name == name }) else {
+    guard supervisor.member(named: name) == nil else {
       throw ControlError(
         "\(name) is already a member; to restart it with an empty data directory, run: launcher "
           + "replace \(name)")
@@ -91,15 +91,23 @@ struct MembershipChange {
     let (id, listed) = try await client.add(plan, isLearner: entry != .voter)
     try announced()
     say("was added to the cluster with ID \(hex(id))", plan.name, supervisor)
-    let index = try admit(plan, in: file, joining: initialCluster(listed, plan), supervisor)
-    supervisor.members[index].isLearner = entry != .voter
-    supervisor.members[index].claims = claims
-    supervisor.spawn(index)
-    let run = supervisor.members[index].starts
-    let serves = await supervisor.wait(atMost: Self.joinTime) {
-      $0.members[index].phase != .starting || $0.members[index].starts != run || $0.endIsRequested
+    let member: ManagedMember
+    do throws(SystemCallError) {
+      member = try supervisor.admit(
+        plan, of: file, isNew: true, joining: initialCluster(listed, plan))
+    } catch {
+      throw ControlError("\(error)")
     }
-    guard serves, supervisor.members[index].phase == .running else {
+    supervisor.cluster = file
+    try? supervisor.rememberMembers()
+    member.isLearner = entry != .voter
+    member.claims = claims
+    supervisor.spawn(member)
+    let run = member.starts
+    let serves = await supervisor.wait(atMost: Self.joinTime) {
+      member.phase != .starting || member.starts != run || supervisor.endIsRequested
+    }
+    guard serves, member.phase == .running else {
       throw ControlError(
         "\(plan.name) did not become ready; see: launcher logs \(plan.name). "
           + (entry == .voter
@@ -111,28 +119,9 @@ struct MembershipChange {
     case .voter: say("serves clients as a voter", plan.name, supervisor)
     case .learnerToBePromoted:
       try await client.promote(id)
-      supervisor.members[index].isLearner = false
+      member.isLearner = false
       say("has caught up and serves clients as a voter", plan.name, supervisor)
     }
-  }
-
-  /// Makes room for a member among those that the launcher runs.
-  private func admit(
-    _ plan: MemberPlan, in file: ClusterFile, joining: String, _ supervisor: isolated Supervisor
-  ) throws(ControlError) -> Int {
-    do throws(SystemCallError) {
-      supervisor.members.append(
-        try ManagedMember.openingLog(plan, of: file, isNew: true, joining: joining))
-    } catch {
-      throw ControlError("\(error)")
-    }
-    supervisor.cluster = file
-    try? supervisor.rememberMembers()
-    supervisor.formatter = LogFormatter(
-      names: supervisor.members.indices.map { supervisor.members[$0].plan.name },
-      style: supervisor.options.logStyle,
-      palette: supervisor.console.palette)
-    return supervisor.members.count - 1
   }
 
   /// Members that have not started yet have no name but in the file.
@@ -146,17 +135,18 @@ struct MembershipChange {
   // MARK: Remove
 
   /// Takes a member out of the cluster, ends it, and puts its data aside.
-  func remove(_ index: Int, from supervisor: isolated Supervisor) async throws(ControlError) {
-    let client = try clusterClient(without: index, supervisor)
+  func remove(_ member: ManagedMember, from supervisor: isolated Supervisor)
+    async throws(ControlError)
+  {
+    let client = try clusterClient(without: member, supervisor)
     defer { client.close() }
     try await client.logIn()
-    let roll = MemberRoll(of: supervisor.members[index].plan, among: try await client.members())
-    try roll.checkRemoval(of: supervisor.members[index].plan.name)
-    try await leave(index, client, roll.member, supervisor)
-    supervisor.members[index].phase = .stopped
-    supervisor.departed.insert(index)
+    let roll = MemberRoll(of: member.plan, among: try await client.members())
+    try roll.checkRemoval(of: member.name)
+    try await leave(member, client, roll.member, supervisor)
+    supervisor.dismiss(member)
     try? supervisor.rememberMembers()
-    let name = supervisor.members[index].plan.name
+    let name = member.name
     let edited: String
     do throws(ConfigurationError) {
       edited = try ClusterFileEditor.removing(
@@ -174,9 +164,11 @@ struct MembershipChange {
   }
 
   /// Gives a member that has lost its data, or shall lose it, a new life under its name and addresses.
-  func replace(_ index: Int, in supervisor: isolated Supervisor) async throws(ControlError) {
-    let plan = supervisor.members[index].plan
-    let client = try clusterClient(without: index, supervisor)
+  func replace(_ member: ManagedMember, in supervisor: isolated Supervisor)
+    async throws(ControlError)
+  {
+    let plan = member.plan
+    let client = try clusterClient(without: member, supervisor)
     defer { client.close() }
     try await client.logIn()
     let roll = MemberRoll(of: plan, among: try await client.members())
@@ -197,12 +189,12 @@ struct MembershipChange {
           + "learner first"
       )
     }
-    try await leave(index, client, roll.member, supervisor)
-    supervisor.departed.insert(index)
+    try await leave(member, client, roll.member, supervisor)
+    supervisor.dismiss(member)
     do throws(ControlError) {
       try await join(plan, as: entry, in: supervisor.cluster, supervisor) {}
     } catch {
-      guard !supervisor.present.contains(where: { supervisor.members[$0].plan.name == plan.name })
+      guard supervisor.member(named: plan.name) == nil
       else { throw error }
       throw ControlError(
         "\(error.description). \(plan.name) is no longer a member; to add it again, run: "
@@ -215,9 +207,9 @@ struct MembershipChange {
 
   /// The least that one of the members allows, as any of them may be asked.
   private func learnersMax(_ supervisor: isolated Supervisor) -> Int {
-    supervisor.present.map { index in
+    supervisor.members.map { member in
       ["max-learners", "experimental-max-learners"].lazy
-        .compactMap { Int(supervisor.members[index].plan.value(of: $0)) }.first
+        .compactMap { Int(member.plan.value(of: $0)) }.first
         ?? Self.defaultLearnersMax
     }.min() ?? Self.defaultLearnersMax
   }
@@ -226,57 +218,47 @@ struct MembershipChange {
   ///
   /// - Parameter known: what the cluster calls it; nil if it is out already.
   private func leave(
-    _ index: Int, _ client: ClusterClient, _ known: EtcdClient.Member?,
+    _ member: ManagedMember, _ client: ClusterClient, _ known: EtcdClient.Member?,
     _ supervisor: isolated Supervisor
   ) async throws(ControlError) {
-    let plan = supervisor.members[index].plan
-    supervisor.members[index].cancelRestart()
+    let plan = member.plan
+    member.cancelRestart()
     if let known {
       // It ends by itself when it hears of it; that is no reason to start it again.
-      let phase = supervisor.members[index].phase
-      if phase.isAlive { supervisor.members[index].phase = .stopping }
-      do throws(ControlError) {
+      try await member.expectExit { () async throws(ControlError) in
         try await client.remove(known.id)
-      } catch {
-        if supervisor.members[index].phase == .stopping { supervisor.members[index].phase = phase }
-        throw error
       }
       say("is no longer a member of the cluster (ID \(hex(known.id)))", plan.name, supervisor)
     }
     // A restart may have started it meanwhile, to give the removal its quorum.
-    supervisor.departing = index
-    defer { supervisor.departing = nil }
-    supervisor.members[index].cancelRestart()
-    if supervisor.members[index].phase.isAlive {
-      supervisor.members[index].phase = .stopping
-      await supervisor.wait(atMost: Self.leaveTime) {
-        plan.rejoins || !$0.members[index].phase.isAlive
-      }
-      if supervisor.members[index].phase.isAlive {
-        session.send(.note(await supervisor.stop(index)))
-      }
+    member.isLeaving = true
+    defer { member.isLeaving = false }
+    member.cancelRestart()
+    try await member.expectExit {
+      if !plan.rejoins { await supervisor.waitForExit(of: member, atMost: Self.leaveTime) }
     }
-    supervisor.members[index].claims = []
+    if member.phase.isAlive { session.send(.note(await supervisor.stop(member))) }
+    member.claims = []
     supervisor.network?.faults.forget(plan.name)
-    let path = supervisor.members[index].dataPath
+    let path = member.dataPath
     guard (try? FileSystem.exists(path)) != false else { return }
     let aside: String
     do throws(SystemCallError) { aside = try Files.putAside(path, as: path + ".removed") } catch {
-      throw ControlError("\(error); move \(supervisor.members[index].dataPath) aside by hand")
+      throw ControlError("\(error); move \(member.dataPath) aside by hand")
     }
     say("no longer uses its old data, which was moved to \(aside)", plan.name, supervisor)
   }
 
   private func clusterClient(
-    without excluded: Int? = nil, _ supervisor: isolated Supervisor
+    without excluded: ManagedMember? = nil, _ supervisor: isolated Supervisor
   ) throws(ControlError) -> ClusterClient {
-    let running = supervisor.present.filter {
-      $0 != excluded && supervisor.members[$0].phase == .running && !supervisor.isCutOff($0)
+    let running = supervisor.members.filter {
+      $0 != excluded && $0.phase == .running && !supervisor.isCutOff($0)
     }
     guard !running.isEmpty else {
-      if let excluded, supervisor.present.count == 1 {
+      if let excluded, supervisor.members.count == 1 {
         throw ControlError(
-          "\(supervisor.members[excluded].plan.name) is the only member and holds the only copy "
+          "\(excluded.name) is the only member and holds the only copy "
             + "of the data; to stop it, run: launcher stop")
       }
       throw ControlError("no other member is running that could handle the membership change")

@@ -1,35 +1,49 @@
 // Asking a member what it is: one small GET /metrics.
 
 import ApusActors
+import ApusBase
 import ApusConfiguration
 import ApusHTTP
 import ApusHTTP1
 import ApusTLS
 import Glibc
 
-/// What a member's metrics say about its place in the cluster.
-enum MetricsAnswer {
-  /// The role in Prometheus text.
-  static func role(inMetrics text: [UInt8]) -> MemberRole? {
+/// What a member's metrics say about its place in the cluster. They need no login.
+struct ProbedFigures: Equatable {
+  /// The bounds of the histogram of granted leases, in seconds, as far as faults outlast them.
+  private static let leaseBounds = [1, 2, 4, 8, 16, 32, 64]
+
+  let role: MemberRole
+  /// Nil for etcd, which has no such metric.
+  let term: Int?
+  /// No lease that this process has seen granted is longer, apart from those beyond the bounds.
+  let leaseSeconds: Int
+
+  /// - Parameter text: in the format of Prometheus.
+  init?(metrics text: [UInt8]) {
     let lines = [UInt8(ascii: "\n")] + text + [0]
     // Splitting all lines would hold up the loop, and with it any relayed traffic.
-    func isSet(_ gauge: String) -> Bool? {
-      let start = "\netcd_server_\(gauge) "
+    func value(_ series: String) -> Double? {
+      let start = "\n\(series) "
       return lines.withUnsafeBytes { bytes in
         bytes.assumingMemoryBound(to: CChar.self).baseAddress.flatMap { strstr($0, start) }
-          .map { strtod($0 + start.utf8.count, nil) == 1 }
+          .map { strtod($0 + start.utf8.count, nil) }
       }
     }
-    guard let leads = isSet("is_leader") else { return nil }
-    if leads { return .leader }
-    if isSet("has_leader") == false { return .leaderless }
-    return isSet("is_learner") == true ? .learner : .follower
+    guard let leads = value("etcd_server_is_leader") else { return nil }
+    let follower: MemberRole = value("etcd_server_is_learner") == 1 ? .learner : .follower
+    role = leads == 1 ? .leader : value("etcd_server_has_leader") == 0 ? .leaderless : follower
+    term = value("apus_raft_term").map { Int(saturating: $0) }
+    let counts = Self.leaseBounds.map {
+      value("etcd_debugging_lease_ttl_total_bucket{le=\"\($0)\"}") ?? 0
+    }
+    leaseSeconds = zip(Self.leaseBounds, counts).first { $1 > 0 && $1 == counts.last }?.0 ?? 0
   }
 }
 
 /// One request to one member. Loop thread only.
 final class MetricsProbe {
-  typealias Completion = (MemberRole?) -> Void
+  typealias Completion = (ProbedFigures?) -> Void
 
   private static let timeout: Duration = .seconds(1)
 
@@ -68,17 +82,17 @@ final class MetricsProbe {
       guard case .success(let (head, body)) = outcome, head.status == 200 else {
         return self.finish(nil)
       }
-      self.finish(MetricsAnswer.role(inMetrics: body))
+      self.finish(ProbedFigures(metrics: body))
     }
     connection.startReading(onBytes: fetch.receive, onEnd: { _ in fetch.receiveEnd() })
     connection.write(fetch.request)
   }
 
-  private func finish(_ role: MemberRole?) {
+  private func finish(_ figures: ProbedFigures?) {
     connection?.close()
     connection = nil
     guard let completion else { return }
     self.completion = nil
-    completion(role)
+    completion(figures)
   }
 }

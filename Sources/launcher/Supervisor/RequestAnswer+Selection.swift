@@ -16,12 +16,12 @@ extension RequestAnswer {
   private static let electionTime: Duration = .seconds(5)
 
   /// The members that a request names.
-  func select(_ supervisor: isolated Supervisor) async throws(ControlError) -> [Int] {
+  func select(_ supervisor: isolated Supervisor) async throws(ControlError) -> [ManagedMember] {
     let mayBeEmpty = [.status, .stop, .wait, .heal].contains(request.verb)
     // Whom to add is nobody's name yet.
     if request.verb == .add { return [] }
     if request.members.isEmpty {
-      if request.isAll || mayBeEmpty { return supervisor.present }
+      if request.isAll || mayBeEmpty { return supervisor.members }
       throw ControlError("specify a member, or --all")
     }
     try checkRoles(supervisor)
@@ -30,7 +30,8 @@ extension RequestAnswer {
 
   func namesRole(_ supervisor: isolated Supervisor) -> Bool {
     request.members.contains {
-      supervisor.index(named: $0) == nil && [.leader, .follower].contains(MemberWord(rawValue: $0))
+      supervisor.member(named: $0) == nil
+        && [.leader, .follower].contains(MemberWord(rawValue: $0))
     }
   }
 
@@ -40,9 +41,9 @@ extension RequestAnswer {
     guard [.restart, .resume, .remove, .replace].contains(request.verb), namesRole(supervisor)
     else { return }
     let option = supervisor.configOption
-    let concerned = request.verb == .resume ? supervisor.present : supervisor.voters
-    let problems = concerned.compactMap { index -> String? in
-      let (name, state) = (supervisor.names([index]), supervisor.state(of: index))
+    let concerned = request.verb == .resume ? supervisor.members : supervisor.voters
+    let problems = concerned.compactMap { member -> String? in
+      let (name, state) = (member.name, member.state)
       func problem(_ condition: String, _ remedy: ControlVerb) -> String {
         "\(name) is \(condition); to bring it back, run: launcher \(remedy.rawValue) \(name)"
           + option
@@ -52,7 +53,7 @@ extension RequestAnswer {
         return request.members.contains(MemberWord.down.rawValue) ? nil : problem("down", .restart)
       }
       if state == .paused { return problem("paused", .resume) }
-      return supervisor.isCutOff(index) ? problem("cut off", .heal) : nil
+      return supervisor.isCutOff(member) ? problem("cut off", .heal) : nil
     }
     if problems.isEmpty { return }
     throw ControlError(
@@ -62,11 +63,12 @@ extension RequestAnswer {
 
   func members(
     called names: [String], _ supervisor: isolated Supervisor
-  ) async throws(ControlError) -> [Int] {
-    var chosen: [Int] = []
+  ) async throws(ControlError) -> [ManagedMember] {
+    var chosen: [ManagedMember] = []
     for name in names {
-      for index in try await self.members(called: name, supervisor) where !chosen.contains(index) {
-        chosen.append(index)
+      for member in try await self.members(called: name, supervisor) where !chosen.contains(member)
+      {
+        chosen.append(member)
       }
     }
     return chosen
@@ -74,17 +76,17 @@ extension RequestAnswer {
 
   private func members(
     called name: String, _ supervisor: isolated Supervisor
-  ) async throws(ControlError) -> [Int] {
-    if let index = supervisor.index(named: name) { return [index] }
+  ) async throws(ControlError) -> [ManagedMember] {
+    if let member = supervisor.member(named: name) { return [member] }
     switch MemberWord(rawValue: name) {
     case .leader: return [try await running(as: .leader, supervisor)]
     case .follower: return [try await running(as: .follower, supervisor)]
     case .down:
-      let down = supervisor.present.filter { !supervisor.members[$0].phase.isAlive }
+      let down = supervisor.members.filter { !$0.phase.isAlive }
       if down.isEmpty { throw ControlError("no member is down") }
       return down
     case nil:
-      let names = supervisor.present.map { supervisor.members[$0].plan.name }
+      let names = supervisor.members.map { $0.name }
       let near =
         Spelling.nearest(to: name, among: names + MemberWord.allCases.map(\.rawValue))
         .map { ", did you mean \($0)?" } ?? ""
@@ -96,19 +98,19 @@ extension RequestAnswer {
 
   private func running(
     as role: MemberRole, _ supervisor: isolated Supervisor
-  ) async throws(ControlError) -> Int {
-    func found(_ supervisor: isolated Supervisor) -> Int? {
-      supervisor.present.first {
-        supervisor.members[$0].role == role && supervisor.members[$0].phase == .running
+  ) async throws(ControlError) -> ManagedMember {
+    func found(_ supervisor: isolated Supervisor) -> ManagedMember? {
+      supervisor.members.first {
+        $0.role == role && $0.phase == .running
           && !supervisor.isCutOff($0)
       }
     }
     await supervisor.refreshRoles()
-    await supervisor.wait(atMost: Self.electionTime) { supervisor in
+    await supervisor.wait(atMost: Self.electionTime) {
       if found(supervisor) == nil { supervisor.pollRoles() }
       return found(supervisor) != nil || supervisor.endIsRequested
     }
-    guard let index = found(supervisor) else { throw ControlError("there is no \(role.rawValue)") }
-    return index
+    guard let member = found(supervisor) else { throw ControlError("there is no \(role.rawValue)") }
+    return member
   }
 }

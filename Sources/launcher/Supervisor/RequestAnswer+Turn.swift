@@ -18,7 +18,7 @@ extension RequestAnswer {
     guard let turn else { return }
     while let other = obstacle(supervisor) {
       session.send(.note("waiting for a \(other.rawValue) to finish"))
-      await supervisor.wait { !$0.turns.contains(other) }
+      await supervisor.wait { !supervisor.turns.contains(other) }
     }
     supervisor.turns.insert(turn)
   }
@@ -38,10 +38,10 @@ extension RequestAnswer {
   private func onlyStartsMembers(_ supervisor: isolated Supervisor) -> Bool {
     guard request.verb == .restart, !request.members.isEmpty else { return false }
     return request.members.allSatisfy { name in
-      guard let index = supervisor.index(named: name) else {
+      guard let member = supervisor.member(named: name) else {
         return MemberWord(rawValue: name) == .down
       }
-      return !supervisor.members[index].phase.isAlive
+      return !member.phase.isAlive
     }
   }
 }

@@ -9,8 +9,8 @@ extension RequestAnswer {
     await supervisor.refreshRoles()
     while !serves(supervisor) {
       if supervisor.endIsRequested { throw ControlError("the launcher is stopping the cluster") }
-      let hasFailed = supervisor.present.contains {
-        supervisor.members[$0].hasFailedToStart && supervisor.members[$0].restartTimer == nil
+      let hasFailed = supervisor.members.contains {
+        $0.hasFailedToStart && !$0.waitsToRestart
       }
       if Instant.now >= deadline || (request.isAll && hasFailed) {
         let report = supervisor.report()
@@ -22,23 +22,23 @@ extension RequestAnswer {
             + "see the members' logs")
       }
       supervisor.pollRoles()
-      await supervisor.wait(atMost: Self.pollTime) { serves($0) }
+      await supervisor.wait(atMost: Self.pollTime) { serves(supervisor) }
     }
   }
 
   private func serves(_ supervisor: isolated Supervisor) -> Bool {
-    let awake = supervisor.present.filter {
-      [.running, .starting].contains(supervisor.state(of: $0))
+    let awake = supervisor.members.filter {
+      [.running, .starting].contains($0.state)
     }
     let leaders = awake.filter {
-      supervisor.members[$0].role == .leader && !supervisor.isCutOff($0)
+      $0.role == .leader && !supervisor.isCutOff($0)
     }
     guard leaders.count == 1 else { return false }
     let cut = (request.isAll ? awake : leaders).flatMap { supervisor.unreachable(from: $0) }
-    let absent = supervisor.present.filter { !awake.contains($0) } + cut
+    let absent = supervisor.members.filter { !awake.contains($0) } + cut
     return (request.isAll ? absent.isEmpty : supervisor.hasQuorum(without: absent))
       && awake.allSatisfy {
-        absent.contains($0) || ![.unknown, .leaderless].contains(supervisor.members[$0].role)
+        absent.contains($0) || ![.unknown, .leaderless].contains($0.role)
       }
   }
 }

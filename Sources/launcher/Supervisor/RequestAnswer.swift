@@ -1,6 +1,5 @@
 import ApusActors
 import ApusConfiguration
-import Glibc
 
 /// One request from another shell, and its way to an answer.
 struct RequestAnswer {
@@ -22,19 +21,18 @@ struct RequestAnswer {
         await supervisor.refreshRoles()
         return session.send(.status(supervisor.report()))
       case .stop where request.members.isEmpty:
-        supervisor.farewells.append(session)
-        return supervisor.requestEnd("launcher stop")
-      case .stop: for index in chosen { await stop(index, supervisor) }
-      case .kill: for index in chosen { await kill(index, supervisor) }
+        return supervisor.requestEnd("launcher stop", telling: session)
+      case .stop: for member in chosen { await stop(member, supervisor) }
+      case .kill: for member in chosen { await kill(member, supervisor) }
       case .restart: try await Restart.perform(chosen, for: session, supervisor)
-      case .pause: for index in chosen { pause(index, supervisor) }
-      case .resume: for index in chosen { resume(index, supervisor) }
+      case .pause: for member in chosen { pause(member, supervisor) }
+      case .resume: for member in chosen { resume(member, supervisor) }
       case .wait: try await waitUntilServing(supervisor)
       case .isolate, .partition, .delay: try await disturb(chosen, supervisor)
       case .heal: try heal(chosen, supervisor)
       case .add: try await change.add(to: supervisor)
-      case .remove: for index in chosen { try await change.remove(index, from: supervisor) }
-      case .replace: for index in chosen { try await change.replace(index, in: supervisor) }
+      case .remove: for member in chosen { try await change.remove(member, from: supervisor) }
+      case .replace: for member in chosen { try await change.replace(member, in: supervisor) }
       }
       session.send(.done)
     } catch {
@@ -42,70 +40,51 @@ struct RequestAnswer {
     }
   }
 
-  private func stop(_ index: Int, _ supervisor: isolated Supervisor) async {
-    cancelRestart(index, supervisor)
-    guard supervisor.members[index].phase.isAlive else {
-      return note("is not running", index, supervisor)
-    }
-    supervisor.announce("is being stopped on request", index)
-    let text = await supervisor.stop(index)
-    supervisor.announce("stopped", index)
+  private func stop(_ member: ManagedMember, _ supervisor: isolated Supervisor) async {
+    cancelRestart(member, supervisor)
+    guard member.phase.isAlive else { return note("is not running", member) }
+    supervisor.announceAction("is being stopped on request", member)
+    let text = await supervisor.stop(member)
+    supervisor.announce("stopped", member)
     session.send(.note(text))
   }
 
-  private func kill(_ index: Int, _ supervisor: isolated Supervisor) async {
-    cancelRestart(index, supervisor)
-    guard supervisor.members[index].phase.isAlive, let child = supervisor.members[index].child
-    else {
-      return note("is not running", index, supervisor)
-    }
-    let run = supervisor.members[index].starts
-    supervisor.kill(index)
-    await supervisor.wait(atMost: Supervisor.killTime) {
-      !$0.members[index].phase.isAlive || $0.members[index].starts != run
-    }
-    supervisor.announce("killed on request (pid \(child.pid))", index)
-    note("killed (pid \(child.pid))", index, supervisor)
+  private func kill(_ member: ManagedMember, _ supervisor: isolated Supervisor) async {
+    cancelRestart(member, supervisor)
+    guard let pid = member.pid else { return note("is not running", member) }
+    supervisor.announceAction("killed on request (pid \(pid))", member)
+    member.kill()
+    await supervisor.waitForExit(of: member, atMost: Supervisor.killTime)
+    note("killed (pid \(pid))", member)
   }
 
-  private func pause(_ index: Int, _ supervisor: isolated Supervisor) {
-    guard
-      supervisor.members[index].phase == .running || supervisor.members[index].phase == .starting,
-      let child = supervisor.members[index].child, child.signal(SIGSTOP)
-    else {
-      return note(
-        "is \(supervisor.members[index].phase.text); there is nothing to pause", index, supervisor)
+  private func pause(_ member: ManagedMember, _ supervisor: isolated Supervisor) {
+    guard member.isAwake, let pid = member.pid else {
+      return note("is \(member.phase.text); there is nothing to pause", member)
     }
-    supervisor.members[index].phase = .paused
-    supervisor.members[index].role = .unknown
-    supervisor.announce("paused on request (pid \(child.pid))", index)
-    note("paused (pid \(child.pid))", index, supervisor)
+    supervisor.announceAction("paused on request (pid \(pid))", member)
+    member.pause()
+    note("paused (pid \(pid))", member)
     supervisor.stateDidChange()
   }
 
-  private func resume(_ index: Int, _ supervisor: isolated Supervisor) {
-    // Also for a member that somebody else has paused.
-    guard supervisor.members[index].phase.isAlive, let child = supervisor.members[index].child,
-      child.signal(SIGCONT)
-    else {
-      return note(
-        "is \(supervisor.members[index].phase.text); there is nothing to resume", index, supervisor)
+  private func resume(_ member: ManagedMember, _ supervisor: isolated Supervisor) {
+    guard let pid = member.pid else {
+      return note("is \(member.phase.text); there is nothing to resume", member)
     }
-    if supervisor.members[index].phase == .paused {
-      supervisor.members[index].phase = supervisor.members[index].hasServed ? .running : .starting
-    }
-    supervisor.announce("resumed on request (pid \(child.pid))", index)
-    note("resumed (pid \(child.pid))", index, supervisor)
+    supervisor.announceAction("resumed on request (pid \(pid))", member, isFault: false)
+    member.resume()
+    note("resumed (pid \(pid))", member)
     supervisor.pollRoles()
     supervisor.stateDidChange()
   }
 
-  private func cancelRestart(_ index: Int, _ supervisor: isolated Supervisor) {
-    supervisor.members[index].cancelRestart()
+  private func cancelRestart(_ member: ManagedMember, _ supervisor: isolated Supervisor) {
+    member.cancelRestart()
     supervisor.stateDidChange()
   }
 
-  private func note(_ text: String, _ index: Int, _ supervisor: isolated Supervisor) {
-    session.send(.note("\(supervisor.members[index].plan.name) \(text)"))
+  private func note(_ text: String, _ member: ManagedMember) {
+    session.send(.note("\(member.name) \(text)"))
   }
 }

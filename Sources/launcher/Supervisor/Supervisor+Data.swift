@@ -15,16 +15,16 @@ extension MemberPlan {
 extension Supervisor {
   /// Whether a member that has had data is without, while others of the cluster have theirs. If nobody has
   /// any, the cluster begins anew. A member that rejoins by itself may always start.
-  func isEmptied(_ index: Int) throws -> Bool {
-    try !members[index].isNew && !members[index].plan.rejoins && !hasWAL(members[index].plan)
+  func isEmptied(_ member: ManagedMember) throws -> Bool {
+    try !member.isNew && !member.plan.rejoins && !hasWAL(member.plan)
       && (!membersWithData.isEmpty || Preflight.holdsData(cluster))
   }
 
   /// Includes those whose WAL has been moved to a `wal-dir` that they have yet to start with.
-  private var membersWithData: [Int] {
+  private var membersWithData: [ManagedMember] {
     let listed = cluster.members.filter { (try? hasWAL($0)) != false }.map(\.name)
-    return present.filter {
-      (try? hasWAL(members[$0].plan)) != false || listed.contains(members[$0].plan.name)
+    return members.filter {
+      (try? hasWAL($0.plan)) != false || listed.contains($0.name)
     }
   }
 
@@ -34,27 +34,27 @@ extension Supervisor {
   }
 
   /// What the operator can do for such a member.
-  func emptiedAdvice(_ index: Int) -> String {
-    let name = members[index].plan.name
+  func emptiedAdvice(_ member: ManagedMember) -> String {
+    let name = member.name
     let rest = membersWithData.count
     let other =
-      rest > present.count / 2
+      rest > members.count / 2
       ? "Or replace it with a new, empty member: launcher replace \(name)\(configOption)"
       : "It cannot be replaced, because the remaining members have no quorum (see "
         + "docs/operate/disaster-recovery.md)"
     return
       "has lost its data: there is no WAL in "
-      + "\(cluster.acknowledgedPath(of: members[index].plan)). It stays down, because "
+      + "\(cluster.acknowledgedPath(of: member.plan)). It stays down, because "
       + "acknowledged writes could otherwise be lost. Restore the data and run: launcher "
       + "restart \(name)\(configOption). \(other)"
   }
 
   /// If no member runs and none has data, all are new.
   func beginAnewWithoutData() {
-    guard membersWithData.isEmpty, !present.contains(where: { members[$0].phase.isAlive }) else {
+    guard membersWithData.isEmpty, !members.contains(where: { $0.phase.isAlive }) else {
       return
     }
-    for index in present { members[index].isNew = true }
+    for member in members { member.isNew = true }
   }
 
   /// Records which new members have a WAL by now.
@@ -62,16 +62,16 @@ extension Supervisor {
   /// The record must not be durable before the WAL is. Otherwise a power cut in between would make
   /// a member that never had data look like one that has lost it.
   func recordFirstData() {
-    let found = present.filter { members[$0].isNew && (try? hasWAL(members[$0].plan)) == true }
+    let found = members.filter { $0.isNew && (try? hasWAL($0.plan)) == true }
     if found.isEmpty { return }
-    for index in found { members[index].isNew = false }
+    for member in found { member.isNew = false }
     do {
-      for index in found {
-        try DurableDirectory.sync(cluster.acknowledgedPath(of: members[index].plan))
+      for member in found {
+        try DurableDirectory.sync(cluster.acknowledgedPath(of: member.plan))
       }
       try rememberMembers()
     } catch {
-      console.print("launcher: cannot record the first start of \(names(found)): \(error)")
+      console.print("launcher: cannot record the first start of \(found.names()): \(error)")
     }
   }
 
@@ -79,11 +79,11 @@ extension Supervisor {
   func rememberMembers() throws(SystemCallError) {
     let identity = ClusterIdentity(
       token: cluster.token,
-      members: present.map { index in
+      members: members.map { member in
         // One that joined a running cluster can only do so with that cluster's consent.
         .init(
-          name: members[index].plan.name, peerURL: members[index].plan.peerURL.description,
-          isNew: members[index].isNew && !members[index].joins)
+          name: member.name, peerURL: member.plan.peerURL.description,
+          isNew: member.isNew && !member.joins)
       }, makesRoom: makesRoom)
     try WholeFile.replace(cluster.identityPath, with: identity.text)
   }

@@ -6,50 +6,32 @@ import ApusConfiguration
 import Glibc
 
 extension Supervisor {
-  private static let readyText = "ready to serve client requests"
-  /// The end of both "became candidate at term" and "became pre-candidate at term".
-  private static let campaignText = "candidate at term"
-
   // MARK: Start
 
-  /// Starts a member that does not run. A failure is announced and leaves it in phase `failed`, lost data in
-  /// `emptied`.
-  func spawn(_ index: Int) {
-    precondition(!members[index].phase.isAlive, "a member has one process")
-    members[index].prepareRun(at: .now)
-    defer {
-      saveProcesses()
-      showProgress()
-      stateDidChange()
+  /// Starts a member that does not run, and announces a failure.
+  func spawn(_ member: ManagedMember) {
+    journal?.note("is started", of: member.name)
+    member.start(
+      loop: loop, prepare: { try prepareStart(of: member) },
+      onLine: { self.show($0, of: member, saysReady: $1) }, onExit: { self.didExit(member, $0) })
+    if let pid = member.pid {
+      network?.sessions[pid] = member.name
+    } else {
+      network?.close(member.name)
+      let failure = "cannot be started: \(member.run.endReason)"
+      announce(member.phase == .emptied ? emptiedAdvice(member) : failure, member, isBad: true)
     }
-    let (run, plan) = (members[index].starts, members[index].plan)
-    do {
-      if try isEmptied(index) {
-        members[index].phase = .emptied
-        return announce(emptiedAdvice(index), index, isBad: true)
-      }
-      let invocation = try invocation(members[index].arguments)
-      members[index].webUI = invocation.webUI
-      let arguments =
-        try network?.open(plan, of: cluster, arguments: invocation.arguments)
-        ?? invocation.arguments
-      members[index].probeTarget = ProbeTarget(directPlan(of: index), in: cluster)
-      let command = try Tether.command(invocation.program, arguments)
-      let child = try ChildProcess.spawn(
-        path: command[0], arguments: Array(command.dropFirst()),
-        environment: invocation.environment, loop: loop,
-        onOutput: { kind, bytes in self.didPrint(index, run, kind, bytes) },
-        onExit: { exit in self.didExit(index, run, exit) })
-      members[index].child = child
-      network?.sessions[child.pid] = plan.name
-      members[index].identity = ProcessTable.identity(of: child.pid)
-      members[index].phase = .starting
-    } catch {
-      network?.close(plan.name)
-      members[index].phase = .failed
-      members[index].endReason = "\(error)"
-      announce("cannot be started: \(error)", index, isBad: true)
-    }
+    processesDidChange()
+  }
+
+  private func prepareStart(of member: ManagedMember) throws -> ManagedMember.Launch? {
+    guard try !isEmptied(member) else { return nil }
+    let invocation = try invocation(member.arguments)
+    let relayed = try network?.open(member.plan, of: cluster, arguments: invocation.arguments)
+    return ManagedMember.Launch(
+      command: try Tether.command(invocation.program, relayed ?? invocation.arguments),
+      environment: invocation.environment, webUI: invocation.webUI,
+      probeTarget: ProbeTarget(directPlan(of: member), in: cluster))
   }
 
   func invocation(_ arguments: [String]) throws(SystemCallError) -> MemberInvocation {
@@ -64,16 +46,14 @@ extension Supervisor {
         from: environment, arguments: arguments, makesRoom: makesRoom))
   }
 
-  private func didBecomeReady(_ index: Int) {
-    guard members[index].phase == .starting else { return }
-    members[index].phase = .running
-    members[index].hasServed = true
+  func didBecomeReady(_ member: ManagedMember) {
+    guard member.becomeReady() else { return }
     recordFirstData()
-    if isFollowing, let child = members[index].child {
-      announce("serves clients (pid \(child.pid))", index)
+    if isFollowing, let pid = member.pid {
+      announce("serves clients (pid \(pid))", member)
     } else if !console.isTerminal {
-      let wait = Clock.wait(Instant.now - members[index].startedAt)
-      console.print("  \(members[index].plan.name) is ready after \(wait)")
+      console.print(
+        "  \(member.name) is ready after \(Clock.wait(Instant.now - member.run.startedAt))")
     }
     showProgress()
     pollRoles()
@@ -82,99 +62,67 @@ extension Supervisor {
 
   // MARK: Output
 
-  private func didPrint(
-    _ index: Int, _ run: Int, _ kind: ChildProcess.Output, _ bytes: UnsafeRawBufferPointer
-  ) {
-    members[index].log.append(bytes)
-    guard members[index].starts == run else { return }
-    let lines =
-      switch kind {
-      case .standardOutput: members[index].output.split(bytes)
-      case .standardError: members[index].errors.split(bytes)
-      }
-    show(lines, index)
-  }
-
-  private func show(_ lines: [String], _ index: Int) {
-    if lines.isEmpty { return }
-    let now = Clock.timeOfDay()
-    var shown: [String] = []
-    for line in lines {
-      members[index].excerpt.append(line)
-      if members[index].phase == .starting {
-        if line.contains(Self.campaignText) { members[index].hasCampaigned = true }
-        if line.contains(Self.readyText) { didBecomeReady(index) }
-      }
-      if isFollowing && !endIsRequested,
-        let text = formatter.line(
-          line, of: index, receivedAt: now, isStarting: members[index].phase == .starting)
-      {
-        shown.append(text)
-      }
-      if line.contains("elected leader") || line.contains("became leader") { pollRoles() }
+  private func show(_ line: String, of member: ManagedMember, saysReady: Bool) {
+    if saysReady { didBecomeReady(member) }
+    if isFollowing && !endIsRequested,
+      let text = formatter.line(
+        line, of: member.number, receivedAt: Clock.timeOfDay(),
+        isStarting: member.phase == .starting)
+    {
+      console.print(text)
     }
-    if !shown.isEmpty { console.print(lines: shown) }
+    if line.contains("elected leader") || line.contains("became leader") { pollRoles() }
   }
 
-  func announce(_ text: String, _ index: Int, isBad: Bool = false) {
-    console.print(
-      formatter.event(text, of: index, at: Clock.timeOfDay(), isBad: isBad))
+  func announce(_ text: String, _ member: ManagedMember, isBad: Bool = false) {
+    console.print(formatter.event(text, of: member.number, at: Clock.timeOfDay(), isBad: isBad))
+  }
+
+  /// Announces what is about to be done to a member, and notes it in the journal.
+  func announceAction(_ text: String, _ member: ManagedMember, isFault: Bool = true) {
+    journal?.note(text, of: member.name, isFault: isFault)
+    announce(text, member)
   }
 
   /// Announces bad news together with the log lines that may explain it.
   ///
   /// - Parameter exit: nil for a member that runs.
-  func announceWithLog(_ text: String, _ index: Int, exit: ChildProcess.Exit?) {
-    let lines = members[index].excerpt.lines(
-      for: exit ?? .status(0), wasServing: members[index].hasServed)
+  func announceWithLog(_ text: String, _ member: ManagedMember, exit: ChildProcess.Exit?) {
+    let lines = member.run.excerpt.lines(for: exit ?? .status(0), wasServing: member.run.hasServed)
     announce(
-      text + (lines.isEmpty ? "; it printed nothing" : "; its last log lines:"), index, isBad: true)
-    console.print(lines: lines.map { formatter.quote($0, of: index) })
+      text + (lines.isEmpty ? "; it printed nothing" : "; its last log lines:"), member, isBad: true
+    )
+    console.print(lines: lines.map { formatter.quote($0, of: member.number) })
   }
 
   // MARK: End
 
-  private func didExit(_ index: Int, _ run: Int, _ exit: ChildProcess.Exit) {
-    guard members[index].starts == run else { return }
-    show(
-      [members[index].output.finish(), members[index].errors.finish()].compactMap(\.self), index)
-    let before = members[index].phase
-    let seconds = Int((Instant.now - members[index].startedAt).components.seconds)
-    members[index].child = nil
-    network?.close(members[index].plan.name)
-    members[index].identity = nil
-    members[index].role = .unknown
-    members[index].phase = before.ended(exit)
+  private func didExit(_ member: ManagedMember, _ exit: ChildProcess.Exit) {
+    network?.close(member.name)
     recordFirstData()
-    if case .exited = members[index].phase {
-      members[index].endReason = members[index].excerpt.reason(
-        for: exit, wasServing: members[index].hasServed)
-      let uptime = Clock.uptime(seconds: seconds)
+    if case .exited = member.phase {
+      let uptime = Clock.uptime(seconds: member.run.seconds)
       let reason =
-        members[index].hasServed ? "exited by itself after \(uptime)" : "exited before it was ready"
-      announceWithLog("\(reason): \(exitText(exit))", index, exit: exit)
-      if !endIsRequested { planRestart(index, exit, seconds) }
+        member.run.hasServed ? "exited by itself after \(uptime)" : "exited before it was ready"
+      journal?.note("\(reason): \(exitText(exit))", of: member.name, isFault: true)
+      announceWithLog("\(reason): \(exitText(exit))", member, exit: exit)
+      if !endIsRequested { planRestart(member, exit) }
     }
-    saveProcesses()
-    showProgress()
-    stateDidChange()
+    processesDidChange()
   }
 
-  private func planRestart(_ index: Int, _ exit: ChildProcess.Exit, _ ranSeconds: Int) {
-    guard let delay = members[index].planner.delay(after: exit, ranSeconds: ranSeconds) else {
+  private func planRestart(_ member: ManagedMember, _ exit: ChildProcess.Exit) {
+    guard let delay = member.planner.delay(after: exit, ranSeconds: member.run.seconds) else {
       if isFollowing {
-        let name = members[index].plan.name
-        announce("stays down; start it with: launcher restart \(name)\(configOption)", index)
+        announce(
+          "stays down; start it with: launcher restart \(member.name)\(configOption)", member)
       }
       return
     }
-    announce("restarts in \(delay) s", index)
-    let timer = LoopTimer(loop: loop) {
-      guard !self.endIsRequested, !self.members[index].phase.isAlive else { return }
-      self.spawn(index)
+    announce("restarts in \(delay) s", member)
+    member.restart(after: .seconds(delay), loop: loop) {
+      if !self.endIsRequested, !member.phase.isAlive { self.spawn(member) }
     }
-    timer.schedule(after: .seconds(delay))
-    members[index].restartTimer = timer
   }
 
   /// ` --config FILE`, unless the file is the one that other commands use by themselves.
@@ -185,85 +133,54 @@ extension Supervisor {
   /// Asks a member to end: SIGTERM, and SIGKILL after ten seconds. Returns when it has ended.
   ///
   /// - Returns: what happened, for the user.
-  func stop(_ index: Int) async -> String {
-    let name = members[index].plan.name
-    let run = members[index].starts
+  func stop(_ member: ManagedMember) async -> String {
     let began = Instant.now
-    members[index].phase = isHurried ? .killing : .stopping
-    members[index].child?.signal(isHurried ? SIGKILL : SIGTERM)
-    // A paused process only acts on SIGTERM when it goes on.
-    members[index].child?.signal(SIGCONT)
-    let hasEnded: (isolated Supervisor) -> Bool = {
-      !$0.members[index].phase.isAlive || $0.members[index].starts != run
-    }
-    if await wait(atMost: Self.stopTime, until: hasEnded) {
+    if isHurried { member.kill() } else { member.stop() }
+    if await waitForExit(of: member, atMost: Self.stopTime) {
       let how = isHurried ? "killed" : "stopped"
-      return "\(name) \(how) after \(Clock.wait(Instant.now - began))"
+      return "\(member.name) \(how) after \(Clock.wait(Instant.now - began))"
     }
-    kill(index)
-    if await wait(atMost: Self.killTime, until: hasEnded) {
-      return "\(name) did not stop within \(Self.stopTime.components.seconds) s and was killed"
-    }
-    return "\(name) cannot be killed, because it is blocked in the kernel"
+    member.kill()
+    return await waitForExit(of: member, atMost: Self.killTime)
+      ? "\(member.name) did not stop within \(Self.stopTime.components.seconds) s and was killed"
+      : "\(member.name) cannot be killed, because it is blocked in the kernel"
   }
 
-  /// Sends SIGKILL to a member and what it has started.
-  func kill(_ index: Int) {
-    members[index].phase = .killing
-    members[index].child?.signal(SIGKILL, wholeGroup: true)
+  @discardableResult
+  func waitForExit(of member: ManagedMember, atMost time: Duration) async -> Bool {
+    let run = member.starts
+    return await wait(atMost: time) { !member.phase.isAlive || member.starts != run }
   }
 
   // MARK: State
 
-  private func saveProcesses() {
-    let alive = members.indices.compactMap { index in
-      members[index].identity.map {
-        ProcessRecord.Member(name: members[index].plan.name, process: $0)
-      }
+  private func processesDidChange() {
+    let alive = members.compactMap { member in
+      member.run.identity.map { ProcessRecord.Member(name: member.name, process: $0) }
     }
     // Only a later launcher needs the file, and it looks at the ports too.
     try? WholeFile.replace(
       cluster.processesPath, with: ProcessRecord(members: alive).text, syncs: false)
+    showProgress()
+    stateDidChange()
   }
 
   func report() -> ClusterReport {
-    let now = Instant.now
-    let reports = present.map { index in
-      let isAlive = members[index].phase.isAlive
-      let seconds = Int((now - members[index].startedAt).components.seconds)
-      return MemberReport(
-        name: members[index].plan.name,
-        pid: isAlive ? members[index].child?.pid : nil,
-        state: stateText(index), role: members[index].role,
-        uptimeSeconds: isAlive ? seconds : nil,
-        restarts: max(0, members[index].starts - 1),
-        clientURL: members[index].plan.clientURL.description,
-        peerURL: members[index].plan.peerURL.description, dataPath: members[index].dataPath)
+    let reports = members.map { member in
+      MemberReport(
+        name: member.name, pid: member.pid,
+        state: member.waitsToRestart ? "waits to restart" : member.state.text, role: member.role,
+        uptimeSeconds: member.phase.isAlive ? member.run.seconds : nil,
+        restarts: max(0, member.starts - 1), clientURL: member.plan.clientURL.description,
+        peerURL: member.plan.peerURL.description, dataPath: member.dataPath,
+        term: member.run.figures?.term, hasClients: network?.hasClients(member.name))
     }
-    return ClusterReport(
+    var report = ClusterReport(
       launcherPID: getpid(), members: reports, faults: network?.faults.map(\.description))
-  }
-
-  private func stateText(_ index: Int) -> String {
-    members[index].restartTimer != nil ? "waits to restart" : state(of: index).text
-  }
-
-  /// Also notices a process that somebody else has stopped with SIGSTOP, or continued.
-  func state(of index: Int) -> MemberPhase {
-    guard let child = members[index].child, members[index].phase.isAlive,
-      let status = ProcessStatus(of: child.pid)
-    else { return members[index].phase }
-    if status.state == "T" { return .paused }
-    return members[index].phase == .paused ? .running : members[index].phase
+    report.leaseSeconds = members.compactMap(\.run.figures?.leaseSeconds).max() ?? 0
+    return report
   }
 
   /// The address of the web UI at a member that runs.
-  var webUI: String? {
-    present.filter { members[$0].phase == .running }.compactMap { members[$0].webUI }.first
-  }
-}
-
-extension Supervisor {
-  /// A member that answers a probe serves, whatever its log says.
-  func didAnswerProbe(_ index: Int) { didBecomeReady(index) }
+  var webUI: String? { members.filter { $0.phase == .running }.compactMap(\.run.webUI).first }
 }

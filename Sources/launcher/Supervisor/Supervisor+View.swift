@@ -11,10 +11,8 @@ extension Supervisor {
   func openView() {
     watch = MemberWatch()
     // What these signals do otherwise is right without a view.
-    signals += [
-      try? SignalSource(SIGWINCH, loop: loop) { self.console.redraw() },
-      try? SignalSource(SIGTSTP, loop: loop) { self.console.suspend() },
-    ].compactMap(\.self)
+    try? handle(signal: SIGWINCH) { self.console.redraw() }
+    try? handle(signal: SIGTSTP) { self.console.suspend() }
     showView()
     Task { await self.watchMembers() }
   }
@@ -30,9 +28,9 @@ extension Supervisor {
     var client: (ClusterClient, plans: [MemberPlan])?
     defer { client?.0.close() }
     while watch != nil {
-      let asked = present.filter { members[$0].phase == .running || members[$0].phase == .starting }
+      let asked = members.filter(\.isAwake)
       // A member that was added or restarted may have another address or certificate.
-      let plans = present.map { directPlan(of: $0) }
+      let plans = members.map { directPlan(of: $0) }
       if client?.plans != plans {
         client?.0.close()
         client = (try? ClusterClient(plans, in: cluster, user: nil))
@@ -42,18 +40,18 @@ extension Supervisor {
       guard watch != nil else { return }
       watch?.endRound()
       showView()
-      await wait(atMost: Self.viewTime) { $0.watch == nil }
+      await wait(atMost: Self.viewTime) { self.watch == nil }
     }
   }
 
-  private func ask(_ indices: [Int], _ client: ClusterClient) async {
-    let plans = indices.map { ($0, members[$0].starts, directPlan(of: $0)) }
+  private func ask(_ asked: [ManagedMember], _ client: ClusterClient) async {
+    let plans = asked.map { ($0.number, $0.starts, directPlan(of: $0)) }
     await withTaskGroup(of: (Int, Int, MemberAnswer?).self) { group in
-      for (index, run, plan) in plans {
-        group.addTask { (index, run, await client.answer(of: plan)) }
+      for (number, run, plan) in plans {
+        group.addTask { (number, run, await client.answer(of: plan)) }
       }
-      for await (index, run, answer) in group {
-        watch?.add(answer, of: index, run: run, at: .now)
+      for await (number, run, answer) in group {
+        watch?.add(answer, of: number, run: run, at: .now)
       }
     }
   }
@@ -61,19 +59,26 @@ extension Supervisor {
   func showView() {
     guard let watch else { return }
     let reports = report().members
-    let rows = zip(present, reports).map { index, report in
-      watch.row(report, of: index, run: members[index].starts)
+    let rows = zip(members, reports).map { member, report in
+      watch.row(report, of: member.number, run: member.starts)
     }
     let up = Clock.uptime(seconds: Int((Instant.now - startedAt).components.seconds))
     let leads =
-      watch.leader.map { "\(members[$0.member].plan.name) leads in term \($0.term)" }
-      ?? "no leader"
+      watch.leader.flatMap { leader in
+        members.first { $0.number == leader.member }.map {
+          "\($0.name) leads in term \(leader.term)"
+        }
+      } ?? "no leader"
     let address = webUI.map { ", web UI: \($0)" } ?? ""
     console.show(
       ClusterView(
         title: "\(count(rows.count, "member")), \(leads), up \(up)\(address)", rows: rows,
         writes: watch.writes,
-        hint: "Ctrl-C stops the cluster. In another shell, try: launcher kill leader\(configOption)"
+        hint:
+          "Ctrl-C stops the cluster. In another shell, try: launcher kill leader\(configOption)",
+        advice: cluster.certificateDirectory == nil
+          ? nil
+          : "Clients need a certificate. In their shell, run: eval \"$(launcher env\(configOption))\""
       ))
   }
 }

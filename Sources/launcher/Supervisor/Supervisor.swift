@@ -32,43 +32,39 @@ actor Supervisor {
 
   let options: SupervisorOptions
   let console: SupervisorOutput
-  var formatter: LogFormatter
   let startedAt: Instant
-  /// In order of their coming; positions stay. Those that have left are in `departed`.
-  var members = MemberList()
-  var departed: Set<Int> = []
-  /// The member that is out of the cluster, and whose data is about to be moved aside.
-  var departing: Int?
+  let roles = RolePoll()
+  /// In the order of their coming.
+  private(set) var members: [ManagedMember] = []
+  /// It also knows the names of former members.
+  private(set) var formatter: LogFormatter
   /// As the file says now.
   var cluster: ClusterFile
   /// See ``ClusterIdentity/makesRoom``.
-  var makesRoom = true
+  private(set) var makesRoom = true
   /// Log lines are shown from the table on.
-  var isFollowing = false
-  var endIsRequested = false
+  private(set) var isFollowing = false
+  private(set) var endIsRequested = false
   /// The second Ctrl-C: no more waiting.
-  var isHurried = false
-  /// Clients that asked for the end and are told about it.
-  var farewells: [ControlSession] = []
+  private(set) var isHurried = false
   /// The kinds of request that are under way.
   var turns: Set<Turn> = []
-  var leader: Int?
-  var leaderlessRounds = 0
-  var pollIsUnderWay = false
-  var pollAnswersDue = 0
+  /// Clients that asked for the end and are told about it.
+  private var farewells: [ControlSession] = []
   private var waiters: [Waiter] = []
   private var lastWaiter: UInt64 = 0
   private var rolePoll: LoopTimer?
-  var signals: [SignalSource] = []
+  private var signals: [SignalSource] = []
   /// Nil without `network: relayed`.
-  var network: RelayedNetwork?
+  private(set) var network: RelayedNetwork?
+  private(set) var journal: Journal?
   var watch: MemberWatch?
   private var socket: ControlSocket?
   private var listener: Listener?
 
   private struct Waiter {
     let id: UInt64
-    let condition: (isolated Supervisor) -> Bool
+    let condition: () -> Bool
     let continuation: CheckedContinuation<Bool, Never>
     let timer: LoopTimer?
   }
@@ -84,13 +80,27 @@ actor Supervisor {
       palette: console.palette)
   }
 
-  /// Positions of the members that have not left.
-  var present: [Int] { members.indices.filter { !departed.contains($0) } }
+  func member(named name: String) -> ManagedMember? { members.first { $0.name == name } }
 
-  func index(named name: String) -> Int? { present.first { members[$0].plan.name == name } }
+  /// Adds a member to those that the launcher runs.
+  ///
+  /// - Parameter joining: the initial cluster of a member that joins a running one.
+  @discardableResult
+  func admit(_ plan: MemberPlan, of file: ClusterFile, isNew: Bool, joining: String? = nil)
+    throws(SystemCallError) -> ManagedMember
+  {
+    let log = try MemberLog(path: file.logPath(of: plan.name))
+    let member = ManagedMember(
+      plan, of: file, number: formatter.number(of: plan.name), log: log, isNew: isNew,
+      joining: joining)
+    members.append(member)
+    return member
+  }
 
-  func names(_ indices: [Int], separator: String = ", ") -> String {
-    indices.map { members[$0].plan.name }.joined(separator: separator)
+  func dismiss(_ member: ManagedMember) { members.removeAll { $0 == member } }
+
+  func handle(signal number: Int32, with action: @escaping () -> Void) throws(SystemCallError) {
+    signals.append(try SignalSource(number, loop: loop) { action() })
   }
 
   // MARK: Course
@@ -108,24 +118,19 @@ actor Supervisor {
     console.print(
       "Starting \(count(members.count, "member")) of \(cluster.path),"
         + " data in \(cluster.dataDirectory)")
-    for index in members.indices where !endIsRequested { spawn(index) }
+    for member in members where !endIsRequested { spawn(member) }
     scheduleCertificateRenewal()
     await waitUntilServing()
-    if !endIsRequested && members.indices.allSatisfy({ isDown($0) }) {
+    if !endIsRequested && members.allSatisfy({ !$0.phase.isAlive && !$0.waitsToRestart }) {
       console.print("No member is running: the cluster could not be started.")
       close()
       return 1
     }
     if !endIsRequested { await showTable() }
-    await wait { $0.endIsRequested }
+    await wait { self.endIsRequested }
     let isClean = await stopAll()
     close()
     return isClean ? 0 : 1
-  }
-
-  /// No process, and none to come by itself.
-  private func isDown(_ index: Int) -> Bool {
-    !members[index].phase.isAlive && members[index].restartTimer == nil
   }
 
   private func open() throws(ControlError) {
@@ -136,8 +141,9 @@ actor Supervisor {
       makesRoom = Preflight.holdsData(cluster) ? kept?.makesRoom ?? false : true
       for plan in cluster.members {
         let isNew = kept?.members.first { $0.name == plan.name }?.isNew ?? false
-        members.append(try ManagedMember.openingLog(plan, of: cluster, isNew: isNew))
+        try admit(plan, of: cluster, isNew: isNew)
       }
+      journal = Journal(try MemberLog(path: cluster.journalPath))
       beginAnewWithoutData()
       recordFirstData()
       try rememberMembers()
@@ -151,7 +157,7 @@ actor Supervisor {
     }
     do {
       for number in endSignals() {
-        signals.append(try SignalSource(number, loop: loop) { self.didReceive(signal: number) })
+        try handle(signal: number) { self.didReceive(signal: number) }
       }
     } catch {
       throw ControlError("\(error)")
@@ -163,7 +169,7 @@ actor Supervisor {
     listener?.close()
     for signal in signals { signal.close() }
     for session in farewells { session.send(.done) }
-    if members.indices.allSatisfy({ !members[$0].phase.isAlive }) { unlink(cluster.processesPath) }
+    if members.allSatisfy({ !$0.phase.isAlive }) { unlink(cluster.processesPath) }
   }
 
   private func waitUntilServing() async {
@@ -172,28 +178,25 @@ actor Supervisor {
     // A member whose log says nothing, for its level or its destination, is asked instead.
     let probe = LoopTimer(loop: loop) { self.pollRoles() }
     probe.schedule(after: .milliseconds(1500), every: .seconds(1))
-    let allServe = await wait(atMost: .seconds(options.startSeconds)) { supervisor in
-      supervisor.endIsRequested
-        || supervisor.members.indices.allSatisfy {
-          supervisor.members[$0].phase != .starting && supervisor.members[$0].restartTimer == nil
-        }
+    let allServe = await wait(atMost: .seconds(options.startSeconds)) {
+      self.endIsRequested
+        || self.members.allSatisfy { $0.phase != .starting && !$0.waitsToRestart }
     }
     timer.cancel()
     probe.cancel()
     console.showTransient("")
     if !allServe {
-      let late = members.indices.filter { members[$0].phase == .starting }
-      for index in late {
-        announceWithLog("is not ready after \(options.startSeconds) s", index, exit: nil)
+      for member in members where member.phase == .starting {
+        announceWithLog("is not ready after \(options.startSeconds) s", member, exit: nil)
       }
     }
   }
 
   private func showTable() async {
     pollRoles()
-    await wait(atMost: Self.firstLeaderTime) { supervisor in
-      if !supervisor.knowsAllRoles { supervisor.pollRoles() }
-      return supervisor.knowsAllRoles || supervisor.endIsRequested
+    await wait(atMost: Self.firstLeaderTime) {
+      if !self.knowsAllRoles { self.pollRoles() }
+      return self.knowsAllRoles || self.endIsRequested
     }
     let wait = Clock.wait(Instant.now - startedAt)
     let table = report().startLines(console.palette, width: TerminalScreen.size?.columns)
@@ -215,9 +218,9 @@ actor Supervisor {
 
   /// `Waiting for m2, m3 (4 s)`, on terminals.
   func showProgress() {
-    let late = members.indices.filter { members[$0].phase == .starting }
+    let late = members.filter { $0.phase == .starting }
     if late.isEmpty || isFollowing || endIsRequested { return }
-    let names = late.map { console.palette.name(members[$0].plan.name, of: $0) }
+    let names = late.map { console.palette.name($0.name, of: $0.number) }
     let seconds = (Instant.now - startedAt).components.seconds
     console.showTransient("Waiting for \(names.joined(separator: ", ")) (\(seconds) s)")
   }
@@ -229,13 +232,15 @@ actor Supervisor {
       guard !isHurried else { return }
       isHurried = true
       console.print("Killing the remaining members.")
-      for index in members.indices where members[index].phase.isAlive { kill(index) }
+      for member in members { member.kill() }
     } else {
       requestEnd(number == SIGINT ? "Ctrl-C" : signalName(number))
     }
   }
 
-  func requestEnd(_ cause: String) {
+  func requestEnd(_ cause: String, telling session: ControlSession? = nil) {
+    if let session { farewells.append(session) }
+    journal?.note("\(cause): stopping the members")
     endIsRequested = true
     closeView()
     console.showTransient("")
@@ -249,14 +254,14 @@ actor Supervisor {
   ///
   /// - Returns: false if a process is left.
   private func stopAll() async -> Bool {
-    let order = members.indices.filter { $0 != leader } + members.indices.filter { $0 == leader }
-    for index in order { members[index].cancelRestart() }
-    for index in order where members[index].phase.isAlive {
-      let text = await stop(index)
+    let order = members.filter { $0 != roles.leader } + members.filter { $0 == roles.leader }
+    for member in order { member.cancelRestart() }
+    for member in order where member.phase.isAlive {
+      let text = await stop(member)
       console.print("  " + text)
       for session in farewells { session.send(.note(text)) }
     }
-    let isClean = members.indices.allSatisfy { !members[$0].phase.isAlive }
+    let isClean = members.allSatisfy { !$0.phase.isAlive }
     console.print(isClean ? "All members have stopped." : "Some members could not be stopped.")
     return isClean
   }
@@ -269,9 +274,9 @@ actor Supervisor {
   /// - Returns: false if the time ended first.
   @discardableResult
   func wait(
-    atMost: Duration? = nil, until condition: @escaping (isolated Supervisor) -> Bool
+    atMost: Duration? = nil, until condition: @escaping () -> Bool
   ) async -> Bool {
-    if condition(self) { return true }
+    if condition() { return true }
     lastWaiter += 1
     let id = lastWaiter
     var timer: LoopTimer?
@@ -286,7 +291,7 @@ actor Supervisor {
   }
 
   func stateDidChange() {
-    for waiter in waiters where waiter.condition(self) { resume(waiter.id, true) }
+    for waiter in waiters where waiter.condition() { resume(waiter.id, true) }
   }
 
   private func resume(_ id: UInt64, _ outcome: Bool) {

@@ -17,8 +17,7 @@ struct LogFormatter: Sendable {
   /// Fields beyond this are only counted; the whole line is in the member's log file.
   private static let fieldCharactersMax = 320
 
-  private let names: [String]
-  private let width: Int
+  private var names: [String]
   private let style: LogStyle
   private let palette: Palette
 
@@ -26,7 +25,14 @@ struct LogFormatter: Sendable {
     self.names = names
     self.style = style
     self.palette = palette
-    width = names.map(\.count).max() ?? 0
+  }
+
+  private var width: Int { names.map(\.count).max() ?? 0 }
+
+  /// The number by which the other methods know a member. A new name gets the next one.
+  mutating func number(of name: String) -> Int {
+    if !names.contains(name) { names.append(name) }
+    return names.firstIndex(of: name) ?? 0
   }
 
   /// One log line of a member; nil if the style shows none.

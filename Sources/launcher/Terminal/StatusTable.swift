@@ -24,6 +24,10 @@ struct MemberReport: Equatable, Sendable {
   let clientURL: String
   let peerURL: String
   let dataPath: String
+  /// Nil if the member has not said.
+  var term: Int?
+  /// Whether a client is connected, or was a moment ago; nil without `network: relayed`.
+  var hasClients: Bool?
 }
 
 /// The whole cluster as `status` shows it.
@@ -32,6 +36,8 @@ struct ClusterReport: Equatable, Sendable {
   let members: [MemberReport]
   /// The network faults in force; nil without `network: relayed`.
   let faults: [String]?
+  /// See ``ProbedFigures/leaseSeconds``.
+  var leaseSeconds = 0
 
   /// The table that `start` prints.
   func startLines(_ palette: Palette, width: Int? = nil) -> [String] {
@@ -49,12 +55,15 @@ struct ClusterReport: Equatable, Sendable {
 
   /// The table that `status` prints.
   func statusLines(_ palette: Palette, width: Int? = nil) -> [String] {
-    let titles = ["NAME", "STATE", "ROLE", "PID", "UPTIME", "RESTARTS", "CLIENT URL", "PEER URL"]
+    let titles = [
+      "NAME", "STATE", "ROLE", "TERM", "PID", "UPTIME", "RESTARTS", "CLIENT URL", "PEER URL",
+    ]
     return lines(titles, palette, width) { index, member in
       [
         .init(member.name, member: index),
         Self.cell(state: member.state),
         Self.cell(member.role),
+        .init(member.term.map { String($0) } ?? "-"),
         .init(member.pid.map { String($0) } ?? "-"),
         .init(member.uptimeSeconds.map { Clock.uptime(seconds: $0) } ?? "-"),
         .init(String(member.restarts)),
@@ -118,12 +127,14 @@ struct ClusterReport: Equatable, Sendable {
         .init("client-url", .string(member.clientURL)),
         .init("peer-url", .string(member.peerURL)),
         .init("data-dir", .string(member.dataPath)),
-      ])
+        .init("term", member.term.map { .int($0) } ?? .null),
+      ]).appending(["has-clients": member.hasClients.map(JSONValue.bool)])
     }
     var fields: [JSONValue.Member] = [
       .init("launcher-pid", .int(launcherPID)), .init("members", .array(list)),
     ]
     if let faults { fields.append(.init("network-faults", .array(faults.map { .string($0) }))) }
+    if leaseSeconds > 0 { fields.append(.init("lease-seconds", .int(leaseSeconds))) }
     return .object(fields)
   }
 
@@ -139,6 +150,7 @@ struct ClusterReport: Equatable, Sendable {
     else { return nil }
     launcherPID = launcher
     faults = json["network-faults"]?.elements?.compactMap(\.text)
+    leaseSeconds = json["lease-seconds"]?.integer() ?? 0
     members = list.compactMap { element in
       guard let name = element["name"]?.text, let state = element["state"]?.text else {
         return nil
@@ -149,7 +161,8 @@ struct ClusterReport: Equatable, Sendable {
         uptimeSeconds: element["uptime-seconds"]?.integer(),
         restarts: element["restarts"]?.integer() ?? 0,
         clientURL: element["client-url"]?.text ?? "", peerURL: element["peer-url"]?.text ?? "",
-        dataPath: element["data-dir"]?.text ?? "")
+        dataPath: element["data-dir"]?.text ?? "", term: element["term"]?.integer(),
+        hasClients: element["has-clients"]?.flag)
     }
   }
 }

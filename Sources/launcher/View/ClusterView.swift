@@ -21,6 +21,8 @@ struct ClusterView: Equatable, Sendable {
   /// The whole cluster's, a value each tick, oldest first.
   let writes: [Double]
   let hint: String
+  /// What clients need in order to connect, if anything.
+  var advice: String?
 
   /// One column, and the width below which it is left out.
   private struct Column: Sendable {
@@ -62,7 +64,8 @@ struct ClusterView: Equatable, Sendable {
       head = [palette.paint(title, .bold), writesLine(width, palette)]
       room -= 2
     }
-    let foot = room >= 6 ? [palette.paint(hint, .dim)] : []
+    let foot =
+      (room >= 3 ? advice.map { [$0] } ?? [] : []) + (room >= 6 ? [palette.paint(hint, .dim)] : [])
     room -= foot.count
     let shown = room > 1 ? log.suffix(room - 1) : []
     let filler = [String](repeating: "", count: room - shown.count - 1)

@@ -15,7 +15,7 @@ from .calls import TIMEOUT
 
 # From the member's own tables, so that a new method or route cannot be left out.
 RPCS = [f"/{service}/{method}" for _, service, method in methods()]
-GATEWAY = ["apus/usage", *(("lease/" if prefix else "") + path
+GATEWAY = ["apus/usage", "apus/events", *(("lease/" if prefix else "") + path
                            for prefix, path in re.findall(r'route\(\s*(prefix \+ )?"([\w/]+)"', source("**/JSONRoute.swift")))]
 PAGES = sorted({*re.findall(r'"(/[a-z][\w/]*)"', source("Server/ClientAPI/Pages/*.swift", "**/HealthPages*.swift")),
                 *(f"/debug/pprof/{name}" for name in ("heap", "heap?debug=1", "goroutine", "block", "threadcreate")), "/ui/app.js"})

@@ -82,9 +82,9 @@ private func flagFault(_ words: String...) -> String? {
         == "invalid argument \"5\" for \"--wait\" flag: time: missing unit in duration \"5\"")
   }
 
-  @Test func variablesStandForGlobalFlags() throws {
+  @Test func variablesStandForGlobalFlags() {
     var values = FlagValues(GlobalFlags.all)
-    let remarks = try GlobalFlags.apply(
+    let remarks = GlobalFlags.apply(
       [
         "ETCDCTL_ENDPOINTS": "x:1", "ETCDCTL_API": "3", "ETCDCTL_USER": "", "PATH": "p",
         "ETCDCTL_INSECURE_TRANSPORT": "notbool", "ETCDCTL_WATCH_KEY": "k", "ETCDCTL_NO": "1",
@@ -97,13 +97,20 @@ private func flagFault(_ words: String...) -> String? {
     #expect(
       remarks.map(\.variable) == ["ETCDCTL_INSECURE_TRANSPORT=notbool", "ETCDCTL_NO"])
     #expect(
-      try GlobalFlags.apply(["ETCDCTL_API": "2"], to: &values, known: []).map(\.variable)
+      GlobalFlags.apply(["ETCDCTL_API": "2"], to: &values, known: []).map(\.variable)
         == ["ETCDCTL_API"])
-    var conflicting = FlagValues(GlobalFlags.all)
-    try conflicting.set("hex", "true")
-    #expect(throws: EnvironmentConflict(variable: "ETCDCTL_HEX")) {
-      try GlobalFlags.apply(["ETCDCTL_HEX": ""], to: &conflicting, known: [])
-    }
+  }
+
+  @Test func aFlagOverridesItsVariable() throws {
+    var values = FlagValues(GlobalFlags.all)
+    try values.set("endpoints", "flag:1")
+    try values.set("user", "app:pw")
+    let environment = [
+      "ETCDCTL_ENDPOINTS": "variable:1", "ETCDCTL_USER": "root", "ETCDCTL_PASSWORD": "secret",
+    ]
+    #expect(GlobalFlags.apply(environment, to: &values, known: []).isEmpty)
+    #expect(values.list("endpoints") == ["flag:1"] && values.string("user") == "app:pw")
+    #expect(values.string("password").isEmpty)
   }
 }
 

@@ -169,11 +169,6 @@ private func run(
   }
 
   @Test func theEnvironment() async {
-    let conflict = await run(
-      "--endpoints=a:1", "get", "k", environment: ["ETCDCTL_ENDPOINTS": ""])
-    #expect(conflict.code == 1 && conflict.out == "")
-    #expect(conflict.error.contains("conflicting environment variable is shadowed by"))
-    #expect(conflict.error.contains("\"environment-variable\":\"ETCDCTL_ENDPOINTS\""))
     let unknown = await run(
       "get", "k", environment: ["ETCDCTL_NO": "3", "ETCDCTL_WRITE_OUT": "bogus"])
     #expect(unknown.code == 4)

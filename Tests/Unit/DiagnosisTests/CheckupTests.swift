@@ -189,6 +189,25 @@ private func aged(
   return aged
 }
 
+@Test(arguments: [
+  (fast: 0, all: 2, latest: 0), (fast: 2, all: 9, latest: 0), (fast: 1, all: 20, latest: 1),
+])
+func slowProbesOfAPauseOrAStartDoNotBlameTheNetwork(probes: (fast: Int, all: Int, latest: Int)) {
+  func page(without latest: Int) -> Metrics {
+    let counts = [("0.0064", probes.fast), ("3.2768", probes.fast), ("+Inf", probes.all)]
+    return Metrics(
+      text: counts.map {
+        #"etcd_network_peer_round_trip_time_seconds_bucket{To="x",le="\#($0)"} \#($1 - latest)"#
+      }.joined(separator: "\n") + "\nprocess_start_time_seconds \(now - 60)")
+  }
+  let figures = cluster {
+    ($0.members[0].metrics, $0.members[0].earlier) = (
+      page(without: 0), page(without: probes.latest)
+    )
+  }
+  #expect(Checkup.network(figures).findings.isEmpty)
+}
+
 @Test func lifetimeTotalsNeverShowThatAllIsWell() {
   let figures = cluster { $0.members = [aged(), aged()] }
   #expect(Checkup.disk(figures).state == .unseen && Checkup.network(figures).state == .unseen)

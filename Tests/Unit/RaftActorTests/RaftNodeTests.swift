@@ -38,6 +38,7 @@ private final class NodeHarness {
     func prepareHandover() { inbox.send(.handoverPrepared) }
     func confirmReads(_ reads: [RaftCore.ReadState]) {}
     func softStateChanged(_ state: RaftCore.SoftState) {}
+    func noted(_ notes: [ElectionNote]) {}
     func replaceLeader() {}
     func readEntries(_ request: EntryRequest) {}
     func makeSnapshot(for member: MemberID) {}

@@ -46,18 +46,18 @@ func badRepliesAreIgnored(_ line: String) {
 @Test func statusIsATable() {
   #expect(
     report.statusLines(Palette(isEnabled: false)) == [
-      "NAME  STATE       ROLE    PID  UPTIME  RESTARTS  CLIENT URL          PEER URL",
-      "m1    running     leader  8    1m05s   1         http://127.0.0.1:1  http://127.0.0.1:2",
-      "m2    exited (1)  -       -    -       0         http://127.0.0.1:3  http://127.0.0.1:4",
+      "NAME  STATE       ROLE    TERM  PID  UPTIME  RESTARTS  CLIENT URL          PEER URL",
+      "m1    running     leader  -     8    1m05s   1         http://127.0.0.1:1  http://127.0.0.1:2",
+      "m2    exited (1)  -       -     -    -       0         http://127.0.0.1:3  http://127.0.0.1:4",
     ])
 }
 
 @Test func aNarrowTerminalLosesColumns() {
   let plain = Palette(isEnabled: false)
-  #expect(report.statusLines(plain, width: 87) == report.statusLines(plain))
+  #expect(report.statusLines(plain, width: 93) == report.statusLines(plain))
   #expect(
-    report.statusLines(plain, width: 86)[1]
-      == "m1    running     leader  8    1m05s   1         http://127.0.0.1:1")
+    report.statusLines(plain, width: 92)[1]
+      == "m1    running     leader  -     8    1m05s   1         http://127.0.0.1:1")
   #expect(report.startLines(plain, width: 45)[1] == "m1    8    http://127.0.0.1:1  leader")
 }
 

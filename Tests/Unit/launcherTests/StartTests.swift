@@ -190,10 +190,20 @@ func aNewMemberAvoidsEphemeralPorts(last: UInt16, expected: UInt16) {
 ])
 func metricsTellTheRole(_ body: String, _ role: MemberRole) {
   let plain = "# HELP x\n\(body)"
-  #expect(MetricsAnswer.role(inMetrics: Array(plain.utf8)) == role)
+  #expect(ProbedFigures(metrics: Array(plain.utf8))?.role == role)
 }
 
 @Test func otherAnswersTellNoRole() {
-  #expect(MetricsAnswer.role(inMetrics: Array("foo 1\n".utf8)) == nil)
-  #expect(MetricsAnswer.role(inMetrics: []) == nil)
+  #expect(ProbedFigures(metrics: Array("foo 1\n".utf8))?.role == nil)
+  #expect(ProbedFigures(metrics: [])?.role == nil)
+}
+
+@Test func metricsTellTheTermAndTheLongestLeaseThatAFaultCanOutlast() {
+  let buckets = [(4, 1), (8, 1), (16, 3), (32, 3), (64, 3), (128, 9)].map {
+    "etcd_debugging_lease_ttl_total_bucket{le=\"\($0)\"} \($1)\n"
+  }
+  let plain = "etcd_server_is_leader 0\napus_raft_term 7\n"
+  let figures = ProbedFigures(metrics: Array((plain + buckets.joined()).utf8))
+  #expect(figures?.term == 7 && figures?.leaseSeconds == 16)
+  #expect(ProbedFigures(metrics: Array(plain.utf8))?.leaseSeconds == 0)
 }

@@ -26,7 +26,7 @@ struct AuditedOutcome {
   /// Reads the beginning of a response.
   mutating func read(_ first: Bytes, rest: ArraySlice<Bytes>, of method: APIMethod) {
     switch method {
-    case .backupHistory, .backupControl, .usage, .healthCheck, .healthList: return
+    case .backupHistory, .backupControl, .usage, .events, .healthCheck, .healthList: return
     default: break
     }
     var head = first

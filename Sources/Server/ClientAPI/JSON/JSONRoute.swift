@@ -48,7 +48,9 @@ struct JSONRoute: Sendable {
 
   private static let table: [String: JSONRoute] = {
     typealias KV = (String, JSONRoute)
-    let own: [KV] = [("apus/usage", JSONRoute(wrapping: .usage))]
+    let own: [KV] = [
+      ("apus/usage", JSONRoute(wrapping: .usage)), ("apus/events", JSONRoute(wrapping: .events)),
+    ]
     let all: [KV] = data + leases + cluster + maintenance + auth + concurrency + own
     return Dictionary(uniqueKeysWithValues: all.map { ("/v3/" + $0.0, $0.1) })
   }()

@@ -10,7 +10,7 @@ import StoreActor
 /// They go to the other's peer port with the caller's token, and are checked there like those of its own clients.
 /// Beside calls there are the other's metrics.
 final class MemberRelay {
-  private static let methods: [APIMethod] = [.status, .defragment, .moveLeader, .usage]
+  private static let methods: [APIMethod] = [.status, .defragment, .moveLeader, .usage, .events]
   private static let requestBytesMax = 4096
 
   private unowned let services: Services

@@ -98,6 +98,7 @@ final class MetricsPage {
     pipeline.member.refreshStatus()
     let (metrics, store) = (pipeline.member.metrics, pipeline.member.storeStatus)
     metrics.server.hasLeader.set(pipeline.member.leader != 0)
+    metrics.server.term.set(pipeline.member.raftStatus.term)
     metrics.server.isLeader.set(pipeline.member.isLeader)
     metrics.server.isLearner.set(pipeline.member.isLearner)
     metrics.server.proposalsCommitted.set(pipeline.member.raftStatus.commit)

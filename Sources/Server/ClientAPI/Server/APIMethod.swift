@@ -17,7 +17,7 @@ enum APIMethod: Int, CaseIterable {
   case lock, unlock
   case healthCheck, healthWatch, healthList
   case backupHistory, backupControl
-  case usage
+  case usage, events
 
   /// The switch has no default, so a new method does not compile until it says who may call it.
   private var row: MethodProperties {
@@ -93,6 +93,7 @@ enum APIMethod: Int, CaseIterable {
     case .backupHistory: Row(.backup, "History", .reads, .user, atLearners: true)
     case .backupControl: Row(.backup, "Control", .administers, .root, atLearners: true)
     case .usage: Row(.usage, "Report", .reads, .keys, atLearners: true)
+    case .events: Row(.events, "List", .reads, .tightenedToUser(.status), atLearners: true)
     }
   }
 

@@ -15,6 +15,7 @@ struct MethodProperties {
     case health = "grpc.health.v1.Health"
     case backup = "apuspb.Backup"
     case usage = "apuspb.Usage"
+    case events = "apuspb.Events"
   }
 
   /// The most that a call can do.
@@ -101,7 +102,7 @@ extension APIMethod {
 
   /// A restart must not cost a client its leases merely because its token may have been revoked.
   var acceptsDoubtfulTokens: Bool {
-    [.leaseGrant, .leaseKeepAlive, .leaseTimeToLive, .status, .memberList].contains(self)
+    [.leaseGrant, .leaseKeepAlive, .leaseTimeToLive, .status, .memberList, .events].contains(self)
   }
 
   /// The lowest level that records the method, unless its request turns out only to read.

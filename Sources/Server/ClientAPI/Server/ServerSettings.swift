@@ -11,6 +11,7 @@ public struct ServerSettings: Sendable {
   let slowCalls = SlowCalls()
   /// Nil where nothing reports Raft's progress, as in the simulator.
   public var timeline: RaftTimeline?
+  public var events = EventList()
   /// Nil without `--enable-distributed-tracing`.
   public var spans: SpanQueue?
   /// Nil where no member is behind the server, as in the simulator.

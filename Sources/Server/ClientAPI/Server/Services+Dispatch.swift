@@ -41,6 +41,7 @@ extension Services {
     case .downgrade: try downgrades.downgrade(call, message)
     case .backupHistory, .backupControl: try serveBackup(call, message)
     case .usage: try serveUsage(call, message)
+    case .events: try serveEvents(call, message)
 
     case .lock, .unlock, .campaign, .proclaim, .resign, .leader, .observe:
       try concurrency.start(call, message)

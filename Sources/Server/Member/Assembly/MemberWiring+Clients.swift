@@ -61,6 +61,7 @@ extension MemberWiring {
     settings.certificateUser = configuration.certificateUser
     settings.audit = audit
     settings.timeline = timeline
+    settings.events = events
     settings.spans = spans
     settings.readWindow = configuration.readWindow
     settings.clientQueueBytes = configuration.clientQueueBytes

@@ -46,20 +46,23 @@ struct MemberWiring {
   let wayBackInbox = Inbox<WayBackInput>(name: "way back")
   let syncTimer = SyncTimer()
   let timeline = RaftTimeline()
+  let events = EventList()
 
   var process: MemberProcessHost { MemberProcessHost(configuration: configuration, log: log) }
 
   /// Creates and starts all actors. From then on the member is driven by events.
   func start() throws -> RunningMember {
     let raft = makeRaft()
+    let recorder = EventRecorder(self, raft)
     let logWriter = makeLogWriter(raft)
     let peerMetrics = PeerMetrics(
       local: storage.member, network: metrics.network, disk: metrics.disk)
-    let peerHost = MemberPeerHost(self, raft.inbox)
+    let peerHost = MemberPeerHost(self, raft.inbox, recorder)
     let peers = makePeers(peerHost, peerMetrics)
     let backendWriter = makeBackendWriter()
-    let store = try makeStore(backendWriter, MemberStoreHost(self, raft.inbox, peers, peerMetrics))
-    let protocols = SlowProtocols(self, raft, store, peers, peerMetrics)
+    let store = try makeStore(
+      backendWriter, MemberStoreHost(self, raft.inbox, peers, peerMetrics, recorder))
+    let protocols = SlowProtocols(self, raft, store, peers, peerMetrics, recorder)
     peerHost.connect(protocols)
     let streamer = makeStreamer()
     let servers = makeServers(raft, store, peers, streamer)
@@ -92,10 +95,10 @@ struct MemberWiring {
     services.start()
     fullDisk.start()
     wayBack.start()
-    raft.start(MemberRaftHost(self, raft.inbox, logWriter, store, peers, protocols))
+    raft.start(MemberRaftHost(self, raft.inbox, logWriter, store, peers, protocols, recorder))
     let others: [any Actor] = [backendWriter, streamer, quota, controller, services, fullDisk]
     let member = RunningMember(
-      self, raft, logWriter, store, peers, compactor, protocols, wayBack,
+      self, raft, logWriter, store, peers, compactor, protocols, wayBack, recorder,
       others: others + (servers as [any Actor]))
     member.startSupervisor(self)
     if storage.confState.voters == [storage.member] { raft.inbox.send(.campaign) }

@@ -28,6 +28,7 @@ final class RunningMember: SupervisedMember {
   private let loop: EventLoop
   private let metrics: MemberMetrics
   private let log: EtcdLogger
+  private let events: EventRecorder
   private let heartbeatInterval: Duration
   private let heap: HeapTrimmer
   private let initialCluster: InitialClusterMonitor?
@@ -37,10 +38,11 @@ final class RunningMember: SupervisedMember {
   init(
     _ wiring: MemberWiring, _ raft: RaftNode, _ logWriter: LogWriter, _ store: KVStore,
     _ peers: PeerTransport, _ compactor: Compactor, _ protocols: SlowProtocols,
-    _ wayBack: WayBackKeeper, others: [any Actor]
+    _ wayBack: WayBackKeeper, _ events: EventRecorder, others: [any Actor]
   ) {
     id = wiring.storage.member
     self.raft = raft
+    self.events = events
     self.logWriter = logWriter
     self.store = store
     self.peers = peers
@@ -95,6 +97,7 @@ final class RunningMember: SupervisedMember {
     let status = store.status
     initialCluster?.tick(status)
     alarms.tick(status)
+    events.tick(status)
     metrics.setup.isAuthEnabled.set(status.auth.isEnabled)
     store.inbox.send(.tick)
     compactor.inbox.send(

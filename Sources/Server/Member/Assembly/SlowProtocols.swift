@@ -22,12 +22,12 @@ final class SlowProtocols: Sendable {
 
   init(
     _ wiring: MemberWiring, _ raft: RaftNode, _ store: KVStore, _ peers: PeerTransport,
-    _ peerMetrics: PeerMetrics
+    _ peerMetrics: PeerMetrics, _ events: EventRecorder
   ) {
     func runtime(_ log: EtcdLogger) -> LoopRuntime {
       LoopRuntime(loop: wiring.loop, dialing: wiring.security.dialing, log: log)
     }
-    let host = MemberProtocolHost(wiring, raft, store, peers, peerMetrics)
+    let host = MemberProtocolHost(wiring, raft, store, peers, peerMetrics, events)
     let main = runtime(wiring.log)
     self.peers = peers
     peerGuard = PeerGuard(wiring.storage.start, host: host, runtime: main)

@@ -5,6 +5,7 @@ import ApusClientAPI
 import ApusCompatibility
 import ApusConfiguration
 import ApusDataDirectory
+import ApusDiagnosis
 import ApusObservability
 import ApusPeerTransport
 import RaftActor
@@ -28,12 +29,14 @@ final class MemberPeerHost: PeerHost {
   private let wayBack: WayBackTarget
   private let wayBackKeeper: Inbox<WayBackInput>
   private let log: EtcdLogger
+  private let events: EventRecorder
   private let failsOverFast: Bool
   /// Ticks of an election timeout that a member need not wait for once its first peer is there; taken once.
   private let ticksToSkip: Mutex<Int?>
 
-  init(_ wiring: MemberWiring, _ raft: Inbox<RaftInput>) {
+  init(_ wiring: MemberWiring, _ raft: Inbox<RaftInput>, _ events: EventRecorder) {
     self.raft = raft
+    self.events = events
     servers = wiring.servers
     pages = wiring.servicesInbox
     supervisor = wiring.supervisorInbox
@@ -74,7 +77,9 @@ final class MemberPeerHost: PeerHost {
   }
 
   func snapshotSent(to member: MemberID, succeeded: Bool) {
-    if succeeded { log.info("sent database snapshot", ("remote-peer-id", member.hex)) }
+    events.record(.snapshot, about: member) {
+      "\(succeeded ? "has sent" : "failed to send") a snapshot to \($0)"
+    }
     raft.send(.snapshotSent(to: member, succeeded: succeeded))
   }
 
@@ -122,6 +127,10 @@ final class MemberPeerHost: PeerHost {
   }
 
   func peerChanged(_ member: MemberID, isActive: Bool) {
+    events.record(.peer, about: member) {
+      isActive ? "is connected to \($0)" : "lost its connection to \($0)"
+    }
+    if isActive { events.mayLag(member) }
     servers.send(.linkChanged(member, isActive: isActive))
     protocols.publisher.assumeIsolated { $0.handle(.linkChanged(member)) }
     guard isActive else { return }

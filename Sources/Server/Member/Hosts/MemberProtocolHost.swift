@@ -6,6 +6,7 @@ import ApusClientAPI
 import ApusCompatibility
 import ApusConfiguration
 import ApusDataDirectory
+import ApusDiagnosis
 import ApusIntegrity
 import ApusObservability
 import ApusPeerTransport
@@ -32,12 +33,14 @@ final class MemberProtocolHost: IntegrityHost {
   private let syncTimer: SyncTimer
   private let loop: EventLoop
   private let log: EtcdLogger
+  private let events: EventRecorder
 
   init(
     _ wiring: MemberWiring, _ raft: RaftNode, _ store: KVStore, _ peers: PeerTransport,
-    _ peerMetrics: PeerMetrics
+    _ peerMetrics: PeerMetrics, _ events: EventRecorder
   ) {
     self.peers = peers
+    self.events = events
     self.peerMetrics = peerMetrics
     syncTimer = wiring.syncTimer
     loop = wiring.loop
@@ -155,6 +158,10 @@ extension MemberProtocolHost: AutopilotHost {
   func measureFreeBytes() async -> Int64? {
     let paths = [configuration.directory.wal, configuration.directory.store]
     return await files.executor.perform { paths.compactMap { Directory.freeBytes(at: $0) }.min() }
+  }
+
+  func announceMove(to successor: MemberID, cause: String) {
+    events.record(.campaign, about: successor) { "moves the leadership to \($0) (\(cause))" }
   }
 
   func propose(_ change: MembershipChange, checkedAt index: LogIndex) {

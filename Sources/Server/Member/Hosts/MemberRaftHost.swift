@@ -31,6 +31,7 @@ final class MemberRaftHost: RaftHost {
   private let snapshotDirectory: String
   private let metrics: MemberMetrics
   private let log: EtcdLogger
+  private let events: EventRecorder
   private let fatal: FatalExit
   private let process: MemberProcessHost
   private let member: MemberID
@@ -39,9 +40,10 @@ final class MemberRaftHost: RaftHost {
 
   init(
     _ wiring: MemberWiring, _ raft: Inbox<RaftInput>, _ logWriter: LogWriter, _ store: KVStore,
-    _ peers: PeerTransport, _ protocols: SlowProtocols
+    _ peers: PeerTransport, _ protocols: SlowProtocols, _ events: EventRecorder
   ) {
     self.raft = raft
+    self.events = events
     self.logWriter = logWriter
     syncTimer = wiring.syncTimer
     timeline = wiring.timeline
@@ -77,6 +79,7 @@ final class MemberRaftHost: RaftHost {
 
   func apply(_ entries: [Entry], synced: LogIndex) {
     if let index = entries.last?.index { timeline.committed(through: index) }
+    if let term = entries.last?.term { events.committed(in: term) }
     store.inbox.send(.apply(entries, synced: synced))
   }
 
@@ -85,9 +88,6 @@ final class MemberRaftHost: RaftHost {
   }
 
   func softStateChanged(_ state: RaftCore.SoftState) {
-    log.info(
-      "raft state changed", ("role", "\(state.role)"), ("leader", state.leader.hex),
-      ("term", state.term))
     for line in electionLines.withLock({ $0.lines(for: state) }) { log.info(line) }
     if state.leader != 0 { protocols.peerGuard.assumeIsolated { $0.foundLeader() } }
     store.inbox.send(.role(state))
@@ -97,6 +97,8 @@ final class MemberRaftHost: RaftHost {
     backup?.inbox.send(.step(.leader(state.leader)))
   }
 
+  func noted(_ notes: [ElectionNote]) { events.noted(notes) }
+
   func proposalsDropped(_ ids: [UInt64], _ reason: RaftCore.DropReason) {
     servers.send(.proposalsDropped(ids, reason))
   }
@@ -105,9 +107,15 @@ final class MemberRaftHost: RaftHost {
 
   func proposalsResumed(id: UInt64) { servers.send(.proposalsResumed(id: id)) }
 
-  func readEntries(_ request: EntryRequest) { logWriter.read(request) }
+  func readEntries(_ request: EntryRequest) {
+    events.mayLag(request.member)
+    logWriter.read(request)
+  }
 
-  func makeSnapshot(for member: MemberID) { store.inbox.send(.makeSnapshot(for: member)) }
+  func makeSnapshot(for member: MemberID) {
+    events.mayLag(member)
+    store.inbox.send(.makeSnapshot(for: member))
+  }
 
   func installSnapshot(_ snapshot: Snapshot) {
     metrics.server.snapshotApplyInProgress.set(true)

@@ -5,6 +5,7 @@ import ApusBootstrap
 import ApusClientAPI
 import ApusCompatibility
 import ApusConfiguration
+import ApusDiagnosis
 import ApusObservability
 import ApusPeerTransport
 import ApusStorage
@@ -31,6 +32,7 @@ final class MemberStoreHost: StoreHost {
   private let compactionPause: LoopTimer
   private let measures: StoreMeasures
   private let log: EtcdLogger
+  private let events: EventRecorder
   private let fatal: FatalExit
   private let storedIndex: Atomic<LogIndex>
   private let snapshotDirectory: String
@@ -41,9 +43,10 @@ final class MemberStoreHost: StoreHost {
 
   init(
     _ wiring: MemberWiring, _ raft: Inbox<RaftInput>, _ peers: PeerTransport,
-    _ peerMetrics: PeerMetrics
+    _ peerMetrics: PeerMetrics, _ events: EventRecorder
   ) {
     self.raft = raft
+    self.events = events
     self.peers = peers
     self.peerMetrics = peerMetrics
     servers = wiring.servers
@@ -111,6 +114,7 @@ final class MemberStoreHost: StoreHost {
     measures.snapshotInstalled()
     log.info("applySnapshot: opened snapshot backend")
     log.info("applied snapshot", ("snapshot-index", index))
+    events.record(.snapshot) { _ in "has installed the leader's snapshot at entry \(index)" }
     backup?.installed(index)
     raft.send(.snapshotInstalled(index))
   }
@@ -137,6 +141,7 @@ final class MemberStoreHost: StoreHost {
   }
 
   func membershipChanged(_ membership: Membership) {
+    events.learnNames(membership)
     peers.submit(
       .members(
         joining.peers(of: membership), removed: membership.removed, abandoned: membership.abandoned)

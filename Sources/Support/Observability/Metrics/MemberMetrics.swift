@@ -89,6 +89,7 @@ public struct MemberMetrics: Sendable {
 /// Fed by the Raft node, the client server and the apply loop; the quota by the configuration.
 public struct ServerMetrics: Sendable {
   public let hasLeader: Gauge
+  public let term: Gauge
   public let isLeader: Gauge
   public let isLearner: Gauge
   public let leaderChangesSeen: Counter
@@ -120,6 +121,7 @@ public struct ServerMetrics: Sendable {
   public init(_ registry: MetricsRegistry) {
     let p = "etcd_server_"
     hasLeader = registry.gauge(p + "has_leader", "1 if this member knows a leader, else 0.")
+    term = registry.gauge("apus_raft_term", "The Raft term of this member.")
     isLeader = registry.gauge(p + "is_leader", "1 if this member is the leader, else 0.")
     isLearner = registry.gauge(p + "is_learner", "1 if this member is a learner, else 0.")
     leaderChangesSeen = registry.counter(

@@ -54,24 +54,25 @@ enum GlobalFlags {
     "ETCDCTL_" + flag.uppercased().map { $0 == "-" ? "_" : String($0) }.joined()
   }
 
-  /// Fills flags from the environment.
+  /// Fills the flags that were not given from the environment.
   ///
   /// - Parameter known: other variables that the command reads itself.
   /// - Returns: what is to be said about variables that are not used.
-  /// - Throws: exit code 1 if a variable is there besides its flag.
   static func apply(
     _ environment: [String: String], to flags: inout FlagValues, known: [String]
-  ) throws(EnvironmentConflict) -> [EnvironmentRemark] {
+  ) -> [EnvironmentRemark] {
     var used: Set<String> = Set(known)
     // etcdctl up to 3.5 chose its API by this one, so that it stands in many profiles and scripts.
     if ["", "3"].contains(environment["ETCDCTL_API"]) { used.insert("ETCDCTL_API") }
     var remarks: [EnvironmentRemark] = []
+    // The password in the environment belongs to the user in the environment.
+    let replacesUser = flags.isSet("user") && environment[variable("user")] != nil
     for flag in all {
       let name = variable(flag.name)
       guard let value = environment[name] else { continue }
-      if flags.isSet(flag.name) { throw EnvironmentConflict(variable: name) }
       used.insert(name)
-      guard !value.isEmpty else { continue }
+      let isOverridden = flags.isSet(flag.name) || flag.name == "password" && replacesUser
+      guard !value.isEmpty, !isOverridden else { continue }
       do throws(FlagError) {
         try flags.set(flag.name, spelled(value, flag.kind))
       } catch {
@@ -100,10 +101,5 @@ enum GlobalFlags {
 struct EnvironmentRemark: Equatable {
   let message: String
   /// `NAME`, or `NAME=value`
-  let variable: String
-}
-
-/// A variable that stands besides its flag.
-struct EnvironmentConflict: Error, Equatable {
   let variable: String
 }

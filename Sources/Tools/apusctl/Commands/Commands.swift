@@ -21,12 +21,12 @@ enum Commands {
   private static let keyValue = [
     GetCommand.spec, PutCommand.spec, DelCommand.spec, TxnCommand.spec, CompactionCommand.spec,
     LeaseCommand.spec, UndoCommand.spec, WatchCommand.spec, ListCommand.spec, ExportCommand.spec,
-    ImportCommand.spec,
+    ImportCommand.spec, HistoryCommand.spec,
   ]
 
   private static let cluster = [
     AlarmCommand.spec, BackupCommand.spec, DefragCommand.spec, DoctorCommand.spec,
-    DowngradeCommand.spec, EndpointCommand.spec,
+    DowngradeCommand.spec, EndpointCommand.spec, EventsCommand.spec,
     MemberCommand.spec, MoveLeaderCommand.spec, QuotaCommand.spec, SnapshotCommand.spec,
     TopCommand.spec,
     UsageCommand.spec,

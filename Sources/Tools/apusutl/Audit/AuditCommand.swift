@@ -6,7 +6,7 @@ enum AuditCommand {
   static let spec = CommandSpec(
     "audit", "<key> <file>...", "Follows a key through audit logs, and says who deleted it",
     details: "Give it the files of all members, in any order. They may be compressed with gzip.\n"
-      + "Fails unless the files prove that the key's last logged change was its deletion.",
+      + "Fails unless the files prove that the key was deleted, or existed until their end.",
     action: run)
 
   @Sendable

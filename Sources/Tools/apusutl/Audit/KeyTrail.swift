@@ -62,7 +62,7 @@ struct KeyTrail {
     stride(from: start + 1, to: end, by: 1).first { search.makers[$0] == nil }
   }
 
-  /// Says who has deleted the key, or throws why the files do not show that.
+  /// Says who has deleted the key or that nobody has, or throws why the files show neither.
   func answer() throws(CommandFailure) -> String {
     func unknown(_ reason: String) -> CommandFailure {
       CommandFailure(CommandFailure.Code.error, "cannot know who deleted the key: \(reason)")
@@ -84,8 +84,8 @@ struct KeyTrail {
         "the changes marked with ? are only candidates" + (gap.map { ", and \($0)" } ?? ""))
     }
     guard last.isDeletion else {
-      let end = "it still existed at revision \(search.lastRevision), where the files end"
-      throw unknown("\(gap ?? end). \(advice)")
+      if let gap { throw unknown("\(gap). \(advice)") }
+      return "The key still existed at revision \(search.lastRevision), where the files end."
     }
     let lease = AuditStep.shown(last.lease ?? "")
     let user = last.user.isEmpty ? "a client without a user" : AuditStep.shown(last.user)

@@ -9,6 +9,6 @@ import sys
 page = pathlib.Path(__file__).parents[4] / "docs/develop/recipes.md"
 blocks = re.findall(r"^```python\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL)
 assert len(blocks) > 1
-source = "".join(blocks).replace("port=2379", f"port={sys.argv[1]}")
+source = "".join(blocks).replace("2379", sys.argv[1])
 asyncio.run(eval(compile(source, page.name, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), {}))
 print("all done")

@@ -61,6 +61,8 @@ def requests(name, member):
         views = ", ".join(re.findall(r"^ *case (.*)", table, re.MULTILINE)).split(", ")
         return [wrappers_pb2.StringValue(value=json.dumps({"view": view, field: value})) for view in views
                 for field in ("limit", "prefix") for value in [1000, *INTEGERS, 1e308, "", "////" * 9000]]
+    if name == "apuspb.Events.List":
+        return [wrappers_pb2.StringValue(value=json.dumps({"after": value})) for value in [*INTEGERS, 1e308, "", "/" * 9000]]
     if name in ("apuspb.Backup.History", "apuspb.Backup.Control"):
         return [duration_pb2.Duration(seconds=action).SerializeToString()
                 + b"\x10" + (wrappers_pb2.UInt64Value(value=index % 2**64).SerializeToString()[1:] or b"\0")

@@ -130,15 +130,23 @@ def test_keys_that_differ_at_equal_revisions_raise_the_alarm():
         until(lambda: "CORRUPT" in cluster.ctl("alarm", "list").stdout)
 
 
-def test_a_member_that_has_applied_more_raises_the_alarm_after_one_put():
-    with Cluster(("etcd35", "apus"), flags=FLAGS) as cluster:
-        etcd, ours = cluster.members
+def test_a_member_that_has_applied_more_raises_the_alarm_after_one_write(tmp_path):
+    """An etcd 3.5.1 that was down refuses the outdated login that the other etcd has accepted during an alarm."""
+    with Cluster(("etcd35", "etcd35", "apus"), flags=[*FLAGS, jwt_flag(tmp_path)]) as cluster:
+        etcd, absent, ours = cluster.members
         wait_for_version(ours, "3.5")
-        cluster.ctl("put", "k", "v", check=True)
-        delete, read = {"request_delete_range": {"key": b"k"}}, {"request_range": {"key": b"k", "revision": 99}}
-        assert "future revision" in str(post(etcd, "kv/txn", success=[read, delete]))
-        post(etcd, "kv/put", key=b"other")
-        until(lambda: "CORRUPT" in cluster.ctl("alarm", "list").stdout, 120)
+        for key in ("app/k", "other"):
+            cluster.ctl("put", key, "v", check=True)
+        fill_and_raise_alarm(cluster)
+        outdated = login(ours.endpoint)
+        rpc(ours, "Auth.RoleAdd", protos.load().rpc.AuthRoleAddRequest(name="new"), "rootpw")
+        absent.stop()
+        until(lambda: has_secret(etcd), 60)
+        assert post(etcd, "kv/deleterange", outdated, key=b"app/k")["deleted"] == "1"
+        absent.start()
+        until(lambda: has_secret(absent), 60)
+        rpc(etcd, "KV.DeleteRange", protos.load().rpc.DeleteRangeRequest(key=b"other"), "rootpw")
+        assert until(lambda: alarms(ours), 120) == {0}
 
 
 def test_an_outdated_login_deletes_at_all_members_or_at_none(tmp_path):

@@ -53,7 +53,7 @@ def test_status(running):
     assert sorted(row["role"] for row in rows.values()) == ["follower", "follower", "leader"]
     assert all(alive(row["pid"]) for row in rows.values())
     text = running.run("status").stdout.splitlines()
-    assert text[0].split()[:4] == ["NAME", "STATE", "ROLE", "PID"]
+    assert text[0].split()[:4] == ["NAME", "STATE", "ROLE", "TERM"]
     assert len(text) == 4
 
 

@@ -146,3 +146,27 @@ def test_a_direct_cluster_is_awaited_refuses_faults_and_stops_by_its_file():
         assert "`network` has changed" in refusal(local, "restart", "m1")
         must(local, "stop", "cluster.conf")
         assert local.process.wait(60) == 0
+
+
+def test_a_cut_is_silent_for_a_client_that_has_finished_sending(relayed):
+    must(relayed, "isolate", "m1", "--clients")
+    with socket.create_connection(("127.0.0.1", relayed.ports[0]), 0.5) as client:
+        client.sendall(b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        client.shutdown(socket.SHUT_WR)
+        with pytest.raises(TimeoutError):
+            client.recv(1)
+        must(relayed, "heal")
+        client.settimeout(60)
+        assert client.recv(12) == b"HTTP/1.1 200"
+
+
+def test_one_command_undoes_every_fault(relayed):
+    old = must(relayed, "isolate", "leader").split()[0]
+    must(relayed, "wait")
+    terms = {name: row["term"] for name, row in relayed.status().items()}
+    assert terms[old] < max(terms.values())
+    paused, killed = set(terms) - {old}
+    must(relayed, "pause", paused)
+    must(relayed, "kill", killed)
+    must(relayed, "recover")
+    assert sorted(row["role"] for row in relayed.status().values()) == ["follower", "follower", "leader"]

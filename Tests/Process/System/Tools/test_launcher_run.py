@@ -9,8 +9,9 @@ import signal
 import subprocess
 
 import pytest
-from kit import crashes, until
+from kit import ROOT, crashes, free_ports, until
 from kit.local_cluster import ENVIRONMENT, LAUNCHER, Local, alive
+from kit.stock_clients import python_with
 
 
 @pytest.fixture
@@ -56,7 +57,7 @@ def test_a_command_has_the_cluster_and_the_streams_to_itself(run, tmp_path):
 
 def test_a_failure_keeps_its_status_and_only_the_logs(run):
     folder = pathlib.Path(finish(run("exit 7"), 7)[1].split()[-1])
-    assert sorted(file.name for file in folder.iterdir()) == ["launcher.log", "m1.log", "m2.log", "m3.log"]
+    assert sorted(file.name for file in folder.iterdir()) == ["launcher.log", "launcher.log.json", "m1.log", "m2.log", "m3.log"]
 
 
 def test_a_cluster_that_does_not_start_runs_no_command(run):
@@ -116,13 +117,67 @@ def test_the_printed_seed_repeats_the_faults_and_each_is_healed(run, faults):
     def timeline(process):
         events = (line for line in process.stderr if "waiting for" not in line)
         lines = [re.sub(r"^.*? s\) | \(pid \d+\)", "", next(events)) for _ in range(2 * faults)]
-        finish(process, text="\n")
-        return lines
+        assert "cannot inject" not in finish(process, text="\n")[1]
+        for fault, remedy in zip(lines[::2], lines[1::2], strict=True):
+            assert remedy in (f"healed: {fault}", f"{fault[:2]} resumed\n", f"{fault[:2]} serves clients\n")
+        # The elections decide which member is the leader.
+        return [re.sub(r"m\d", "", line) for line in lines]
 
-    first = run("read _", "--faults")
-    second = run("read _", *first.stderr.readline().split()[-3:])
+    first = run("read _", "--faults", "--faults-at-once", "--fault-length=1s")
+    second = run("read _", *first.stderr.readline().partition(" use ")[2].split())
     print(second.stderr.readline())
-    lines = timeline(first)
-    assert lines == timeline(second)
-    for fault, remedy in zip(lines[::2], lines[1::2], strict=True):
-        assert remedy in (f"healed: {fault}", f"{fault[:2]} resumed\n", f"{fault[:2]} serves clients\n")
+    assert timeline(first) == timeline(second)
+
+
+def test_faults_wait_for_the_first_client(run):
+    options = "--faults", "--fault-kinds=pause", "--fault-length=10ms"
+    script = "sleep 3; launcher logs --events | grep -c paused || :; apusctl put k v; until launcher logs | grep -q paused; do sleep 0.2; done"
+    unused, used = run("sleep 3", *options), run(script, *options, ETCDCTL_COMMAND_TIMEOUT="60s")
+    assert "no fault was injected" in finish(unused)[1]
+    assert finish(used)[0] == "0\nOK\n"
+
+
+def test_a_failed_run_shows_each_cause_before_its_effect(run):
+    errors = finish(run("launcher isolate leader; launcher wait; launcher heal; launcher wait --all; launcher kill leader; launcher wait; exit 3"), 3)[1]
+    order = r"cut off from.*was silent for.*votes for m.*leads in term.*healed.*killed on request.*closed its connections"
+    assert re.search(order, errors, re.DOTALL), errors
+    for flags in ([], ["--events"]):
+        logs = subprocess.check_output([LAUNCHER, "logs", "-n", "2000", *flags, errors.split()[-1]], env=ENVIRONMENT, text=True)
+        assert re.search(order, logs, re.DOTALL) and ("ready to serve" in logs) != bool(flags)
+
+
+def test_a_suite_chooses_the_members_the_port_and_the_variable(run, tmp_path):
+    (port,) = free_ports(1)
+    options = "--members=1", f"--port={port}", "--endpoints-variable=URLS", "--keep"
+    script = 'echo "$URLS ${ETCDCTL_ENDPOINTS-unset}"; eval "$(launcher env)"; apusctl put k v; read _'
+    first = run(script, *options, ETCDCTL_ENDPOINTS="of-another-cluster:1")
+    assert first.stdout.readline() == f"http://127.0.0.1:{port} unset\n"
+    assert f"port {port} is in use" in finish(run("true", *options), 1)[1]
+    assert list(pathlib.Path(finish(first, text="\n")[1].split()[-1]).glob("m1/member/wal/*.wal"))
+
+
+def test_ctrl_c_ends_a_loop_of_runs(run):
+    assert "run failed" in finish(run("kill -INT $$; sleep 60"), -signal.SIGINT)[1]
+    finish(run("exit 130"), 130)
+
+
+def test_the_fixture_of_the_guide(run, tmp_path):
+    (source,) = re.findall(r"^```python\n(.*?)^```$", (ROOT / "docs/develop/failover-testing.md").read_text(), re.MULTILINE | re.DOTALL)
+    (tmp_path / "test_failover.py").write_text(source)
+    assert "2 passed" in finish(run(f"{python_with('etcd3gw')} -m pytest -q; launcher wait --all --timeout 1"))[0]
+
+
+def test_the_mirror_of_the_recipes_leaves_an_isolated_member(run, tmp_path):
+    (recipe,) = re.findall(r"^async def mirror.*?\n\n(?=\S)", (ROOT / "docs/develop/recipes.md").read_text(), re.MULTILINE | re.DOTALL)
+    (tmp_path / "mirror.py").write_text(f"""import aetcd, asyncio, itertools, os, subprocess
+{recipe}
+async def main():
+    endpoints = os.environ["ETCDCTL_ENDPOINTS"].replace("http://", "").split(",")
+    copies = mirror(b"k", endpoints)
+    await anext(copies)
+    subprocess.run(f"launcher isolate m1 && launcher wait && apusctl --endpoints {{endpoints[1]}} put k new", shell=True, check=True)
+    print(await asyncio.wait_for(anext(copies), 60))
+    await copies.aclose()
+asyncio.run(main())
+""")
+    assert "{b'k': b'new'}" in finish(run(f"{python_with('aetcd')} mirror.py"))[0]

@@ -298,3 +298,16 @@ def test_an_open_page_follows_its_key_and_its_member(page):
         page.click("#silent a", "m2")
         page.wait_text("m1 does not answer", TIMEOUT)
         assert page.run("location.origin") == others[0].client_url
+
+
+def test_the_timeline_shows_a_failover(page):
+    with Cluster() as cluster:
+        old, viewer = cluster.leader(), cluster.followers()[0]
+        show(page, viewer, "cluster")
+        page.wait("document.querySelectorAll('.lanes rect.leader, .lanes rect.follower').length >= 3", TIMEOUT)
+        old.kill()
+        page.wait_text(f"after {old.name} closed its connections. Commits paused for", TIMEOUT)
+        old.start()
+        page.wait_text("All 3 members are healthy", TIMEOUT)
+        lane = f"document.querySelector('.lanes svg[aria-label=\"{old.name}: follower\"]')"
+        page.wait(f"/leader .*absent .*follower .*pause/.test([...{lane}?.querySelectorAll('rect') ?? []].map(bar => bar.classList[0]).join(' '))", TIMEOUT)

@@ -104,6 +104,8 @@ struct SimulatedMemberHost: PeerGuardHost, AutopilotHost, AppliedState, @uncheck
   func takeSyncTime() -> Duration? { member.syncTimer.take() }
   func roundTrip(to peer: MemberID) -> Duration? { member.roundTrips[peer]?.min() }
 
+  func announceMove(to successor: MemberID, cause: String) {}
+
   func propose(_ change: MembershipChange, checkedAt index: LogIndex) {
     process.later { try world.propose(change, checkedAt: index, machine, member) }
   }

@@ -143,7 +143,7 @@ import Testing
       without == [
         .rangeStream, .healthCheck, .healthWatch, .healthList, .backupHistory, .backupControl,
       ])
-    #expect(JSONRoute.paths.count == 52)
+    #expect(JSONRoute.paths.count == 53)
   }
 
   @Test(arguments: [

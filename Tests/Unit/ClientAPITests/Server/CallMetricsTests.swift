@@ -6,7 +6,7 @@ import Testing
 @Suite struct CallMetricsTests {
   @Test func everyRPCHasAllItsSeries() throws {
     let metrics = MemberMetrics(rpcs: GRPCMetrics.api, extensive: true)
-    #expect(metrics.grpc.methods.count == 55)
+    #expect(metrics.grpc.methods.count == 56)
     #expect(GRPCMetrics.codes.count == 17)
     let put = try #require(metrics.grpc.method(path: "/etcdserverpb.KV/Put"))
     put.started.increment()
@@ -14,8 +14,8 @@ import Testing
     put.handled(code: 99)
     put.handlingTime?.observe(0.2)
     let lines = String(decoding: metrics.render(), as: UTF8.self).split(separator: "\n")
-    #expect(lines.filter { $0.hasPrefix("grpc_server_started_total{") }.count == 55)
-    #expect(lines.filter { $0.hasPrefix("grpc_server_handled_total{") }.count == 55 * 17)
+    #expect(lines.filter { $0.hasPrefix("grpc_server_started_total{") }.count == 56)
+    #expect(lines.filter { $0.hasPrefix("grpc_server_handled_total{") }.count == 56 * 17)
     let labels = #"grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary""#
     for line in [
       "grpc_server_started_total{\(labels)} 1",

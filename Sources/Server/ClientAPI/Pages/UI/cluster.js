@@ -7,6 +7,7 @@ import { pollJobs } from "./jobs.js";
 import { alarmPattern, apusVersion, learnerLag, survey, title } from "./members.js";
 import { between, readMetrics, roundTrip } from "./metrics.js";
 import { isSilent } from "./presence.js";
+import { Timeline } from "./timeline.js";
 
 // Kept while other views are shown.
 let samples = [];
@@ -27,6 +28,7 @@ export function showCluster(root, signal) {
     new Chart("WAL fsync latency", (sample) => sample.sync, seconds,
       (sample) => (sample.slowSync ? `99 % within ${seconds(sample.slowSync)}` : "")),
   ];
+  const timeline = new Timeline();
   const state = { revision: 0, commit: 0, members: [] };
   root.append(
     h("div", { class: "headline" }, h("h1", {}, "Cluster"), summary),
@@ -36,6 +38,7 @@ export function showCluster(root, signal) {
         h("button", { onclick: () => compact(state.revision) }, "Compact history…")),
       h("table", { class: "members" },
         h("thead", {}, h("tr", {}, columns.map((name) => h("th", { scope: "col" }, name)))), rows)),
+    timeline.element,
     h("section", { "aria-labelledby": "activity" },
       h("div", { class: "title" }, h("h2", { id: "activity" }, "Activity of this member"),
         h("span", { class: "hint" }, "last 5 minutes")),
@@ -63,6 +66,7 @@ export function showCluster(root, signal) {
       put(facts, figures(cluster, now));
       showAlarms(alarms, cluster);
       update(rows, cluster, now);
+      await timeline.update(cluster.members, signal);
     } catch (error) {
       if (signal.aborted) return;
       put(summary, h("span", { class: "dot bad" }), `The status is unavailable: ${error.message}. Retrying.`);

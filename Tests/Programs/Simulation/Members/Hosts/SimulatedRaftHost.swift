@@ -61,6 +61,7 @@ final class SimulatedRaftHost: RaftHost {
     store.send(.install(snapshot, path: path))
   }
 
+  func noted(_ notes: [ElectionNote]) {}
   func replaceLeader() {}
 
   func prepareHandover() {
