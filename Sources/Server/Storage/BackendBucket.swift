@@ -57,6 +57,8 @@ public enum BackendKey {
   public static let downgrade = Bytes("downgrade".utf8)
   /// In `cluster`, and Apus's own: the release of the oldest member.
   public static let oldestRelease = Bytes("oldestRelease".utf8)
+  /// In `cluster`, and Apus's own: present while the etcd members accept outdated logins.
+  public static let etcdSkipsLogins = Bytes("etcdSkipsLogins".utf8)
   /// In `cluster`, and Apus's own: ``Membership/barredNames`` as a JSON array.
   public static let barredNames = Bytes("barredNames".utf8)
   /// In `cluster`, and Apus's own: ``Membership/abandoned``, each ID in eight bytes, big-endian.

@@ -40,22 +40,20 @@ public struct AlarmSet: Sendable {
   public private(set) var onlyKind = Etcdserverpb_AlarmType.none
   /// Whether an etcd that has restarted may enforce another kind than one that has not.
   private(set) var isAmbiguous = false
-  /// Whether a member has started, or this one has loaded its store, since that kind was raised.
-  private(set) var hasSeenStart = false
 
   public init() {}
 
   public init(_ alarms: [Alarm]) {
     self.alarms = alarms.sorted()
-    memberStarted()
+    enforceGravest()
   }
 
-  mutating func memberStarted() { (onlyKind, hasSeenStart) = (gravest, true) }
+  mutating func enforceGravest() { onlyKind = gravest }
 
   private var gravest: Etcdserverpb_AlarmType { Self.stopping.first { contains($0) } ?? .none }
 
   private mutating func enforceOnly(_ kind: Etcdserverpb_AlarmType) {
-    (onlyKind, hasSeenStart) = (kind, false)
+    onlyKind = kind
     isAmbiguous = kind != gravest
   }
 

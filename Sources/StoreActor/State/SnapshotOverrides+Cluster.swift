@@ -15,6 +15,8 @@ extension SnapshotOverrides {
   /// would exclude older members. The oldest release goes with it, or else it would rule in its place.
   public mutating func setPortableVersion(keepsClusterVersion: Bool = false) {
     set(.meta, BackendKey.storageVersion, Bytes(Release.oldestWayBack.description.utf8))
+    // An etcd that starts on this file would never delete the key.
+    remove(.cluster, BackendKey.etcdSkipsLogins)
     guard !keepsClusterVersion else { return }
     remove(.cluster, BackendKey.clusterVersion)
     remove(.cluster, BackendKey.downgrade)

@@ -133,6 +133,9 @@ public struct StateMachine<Records: RecordStore> {
   public var kv: KeyValueMachine<Records>
   public var lessor: Lessor
   public internal(set) var alarms: AlarmSet
+  /// Whether the etcd members have stopped checking logins at the last alarm, and none has restarted
+  /// since. See ``Behaviour/acceptsOutdatedLoginsUnderAlarm``.
+  var etcdSkipsLogins = false
   public internal(set) var membership: Membership { didSet { deriveRules() } }
   public internal(set) var auth: AuthState
   /// ``VersionState/applyRules`` and ``VersionState/oldestRules``, which every entry needs.
@@ -297,7 +300,14 @@ public struct StateMachine<Records: RecordStore> {
         hasSpace: hasSpace,
         output: &output)
     case .leaseCheckpoint: return .message(try applyCheckpoint(body, output: &output))
-    case .alarm: return .message(try applyAlarm(body, output: &output))
+    case .alarm:
+      let (before, response) = (alarms.onlyKind, try applyAlarm(body, output: &output))
+      if alarms.onlyKind != before {
+        let isBesideEtcd =
+          membership.versions.oldestEtcd != nil && rules.acceptsOutdatedLoginsUnderAlarm
+        setEtcdSkipsLogins(isBesideEtcd && alarms.onlyKind != .none, output: &output)
+      }
+      return .message(response)
     case .clusterVersionSet, .clusterMemberAttributesSet, .downgradeInfoSet:
       if try membership.apply(kind, body) { storeMembership(output: &output) }
       if kind == .clusterMemberAttributesSet { memberAnnounced() }
@@ -320,15 +330,20 @@ public struct StateMachine<Records: RecordStore> {
       return caller
     }
     if settings.imitatesOldestEtcd { return caller.trusted }
-    // An etcd checks logins again once it has restarted.
-    let mayCheck = alarms.hasSeenStart && membership.versions.oldestEtcd != nil
+    let mayCheck = !etcdSkipsLogins && membership.versions.oldestEtcd != nil
     let isAccepted = rules.acceptsOutdatedLoginsUnderAlarm && !mayCheck && !caller.isAnonymous
     return isAccepted ? AuthCaller(established: caller.name) : caller
   }
 
-  /// A member announces itself at each start.
+  /// A member announces itself at each start, after which it enforces the graver of its alarms.
   private mutating func memberAnnounced() {
-    if !settings.imitatesOldestEtcd { alarms.memberStarted() }
+    if !settings.imitatesOldestEtcd { alarms.enforceGravest() }
+  }
+
+  private mutating func setEtcdSkipsLogins(_ skips: Bool, output: inout ApplyOutput) {
+    guard exchange(&etcdSkipsLogins, with: skips) != skips else { return }
+    output.writes.append(
+      TableWrite(bucket: .cluster, key: BackendKey.etcdSkipsLogins, value: skips ? [1] : nil))
   }
 
   func isInForce(_ alarm: Etcdserverpb_AlarmType) -> Bool {
@@ -368,7 +383,11 @@ public struct StateMachine<Records: RecordStore> {
   /// to the key-value store and are passed over, as etcd does.
   private mutating func applyLegacy(_ request: LegacyRequest, output: inout ApplyOutput) {
     if membership.apply(request) { storeMembership(output: &output) }
-    if case .memberAttributes = request.target { memberAnnounced() }
+    if case .memberAttributes = request.target {
+      memberAnnounced()
+      // Only etcd before 3.6 announces itself in this form.
+      setEtcdSkipsLogins(false, output: &output)
+    }
     reply(request.id, .message([]), output: &output)
   }
 

@@ -59,6 +59,7 @@ public enum StoreLoader {
       auth: auth,
       applied: progress.consistentIndex,
       appliedTerm: progress.term == 0 ? term : progress.term)
+    machine.etcdSkipsLogins = try view.get(.cluster, BackendKey.etcdSkipsLogins) != nil
     // etcd 3.4 leaves an old term in the file, so Raft's term counts wherever it is known.
     let known = position.index == machine.applied ? position.term : term
     machine.lineage = Lineage(

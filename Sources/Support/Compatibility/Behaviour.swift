@@ -38,7 +38,7 @@ public struct Behaviour: Hashable, Sendable {
   public let maySkipPermissionsUnderAlarm: Bool
   /// Because of that, it applies a deletion although users or roles have changed since the caller
   /// logged in. Clients that have the permission rely on this, so Apus does the same for them until
-  /// a member restarts.
+  /// an etcd member restarts.
   public internal(set) var acceptsOutdatedLoginsUnderAlarm: Bool
   /// An alarm of an unknown kind makes a member of 3.5 exit, which a cluster of 3.4 may have.
   public let endsAtUnknownAlarms: Bool

@@ -159,6 +159,9 @@ def test_an_outdated_login_deletes_at_all_members_or_at_none(tmp_path):
         fill_and_raise_alarm(cluster)
         outdated = login(ours.endpoint)
         rpc(ours, "Auth.RoleAdd", protos.load().rpc.AuthRoleAddRequest(name="new"), "rootpw")
+        ours.stop()
+        ours.start().wait_ready()
+        until(lambda: has_secret(etcd), 60)
         assert post(etcd, "kv/deleterange", outdated, key=b"app/before")["deleted"] == "1"
         etcd.stop()
         etcd.start()

@@ -129,6 +129,12 @@ private func nested(_ operation: Etcdserverpb_RequestOp, levels: Int) -> Etcdser
     }
   }
 
+  @Test func aRangeInTheLogNeedsItsPermission() throws {
+    var applier = try Applier.withUsers()
+    let read = Etcdserverpb_RangeRequest.with { $0.key = forbiddenDelete.key }
+    #expect(try applier.refusal(.range, read) == .permissionDenied)
+  }
+
   @Test func rootEndsALeaseWithAnOlderToken() throws {
     for (release, isApplied) in [("3.4.26", false), ("3.4.27", true)] {
       var applier = try Applier.withUsers()
@@ -184,12 +190,8 @@ private func nested(_ operation: Etcdserverpb_RequestOp, levels: Int) -> Etcdser
     #expect((applier.failure == nil) == isApplied && applier.dispute != nil)
     try applier.apply(.deleteRange, forbiddenDelete, by: app)
     #expect(applier.failure != nil)
-    // This announces a member again, as its restart does.
+    // An Apus member announces itself in this way after its restart.
     try applier.beside(release)
-    try applier.apply(.deleteRange, forbiddenDelete, by: root)
-    #expect(applier.failure == .authRevisionOld && applier.dispute == .permissionUnderAlarm)
-    try applier.raise(.nospace, isOn: false)
-    try applier.raise(.nospace)
     try applier.apply(.deleteRange, forbiddenDelete, by: root)
     #expect((applier.failure == nil) == isApplied)
   }
