@@ -22,6 +22,7 @@ def main() -> None:
     parser.add_argument("--only", default="", metavar="PATTERN", help="try only the slips whose path or name matches")
     parser.add_argument("--seconds", type=float, default=20, help="time for the unit tests of a slip, and for its process tests (default: 20)")
     parser.add_argument("--survey-minutes", type=float, default=20, help="time to find out what the process tests reach (default: 20)")
+    parser.add_argument("--goal", type=int, default=95, help="fail if a smaller percentage is caught (default: 95)")
     parser.add_argument("--unreached", action="store_true", help="only list the slips that no test reaches")
     options = parser.parse_args()
 
@@ -47,6 +48,8 @@ def main() -> None:
     survivors = sorted((slip for slip, future in zip(chosen, futures) if not future.result()), key=lambda slip: (slip.path, slip.line))
     print("\nSurvivors:", *(describe(slip) + " (no test reaches it)" * (not reaching[slip]) for slip in survivors), sep="\n")
     print(f"\nThe tests have caught {len(chosen) - len(survivors)} of {len(chosen)} slips of the seed {options.seed}.")
+    if len(survivors) * 100 > len(chosen) * (100 - options.goal):
+        raise SystemExit(f"That is less than {options.goal} %. Add tests for the survivors, or name them in {HARMLESS.name}.")
 
 
 def describe(slip: slips.Slip) -> str:

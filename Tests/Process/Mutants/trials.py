@@ -69,7 +69,7 @@ def survey_suite(suite: str, names: list[str]) -> Test:
 
 
 def survey_processes(names: list[str], minutes: float) -> list[Test]:
-    """The results are kept, so a later run surveys only the tests that are new."""
+    """The results are kept, so a later run surveys only the tests that are new. To survey all again, delete the file."""
     survey = FOLDER / "survey.jsonl"
     survey.touch()
     (FOLDER / "names.json").write_text(json.dumps(names))
@@ -100,14 +100,22 @@ def catcher(number: int, name: str, tests: list[Test], seconds: float) -> str | 
                 left -= test.seconds + 0.1
         return chosen
 
+    def catches(command: list[str], limit: float) -> bool:
+        """A busy machine fails tests too, so the command must pass without the slip, and fail again with it."""
+        switch.set(NONE)
+        passes = run(command, limit)[0]
+        switch.set(number)
+        return passes and not run(command, limit)[0]
+
     switch = Switch(number)
     for test in best(is_unit=True):
-        if not run(unit_command(test.name), 20 + 5 * test.seconds)[0]:
+        command, limit = unit_command(test.name), 10 + 3 * test.seconds
+        if not run(command, limit)[0] and catches(command, limit):
             return test.name
     if chosen := best(is_unit=False):
-        passes, output = run([*PYTEST, "-xv", *(test.name for test in chosen)], 60 + 3 * sum(test.seconds for test in chosen))
-        if not passes and (started := re.findall(r"^Tests/\S+::.*?(?= PASSED| FAILED| ERROR| SKIPPED| ?$)", output, re.MULTILINE)):
-            # A test that also fails without the slip, as on a busy machine, has caught nothing.
-            switch.set(NONE)
-            return started[-1] if run([*PYTEST, started[-1]], 300)[0] else None
+        limit = 60 + 3 * sum(test.seconds for test in chosen)
+        passes, output = run([*PYTEST, "-xv", *(test.name for test in chosen)], limit)
+        started = re.findall(r"^Tests/\S+::.*?(?= PASSED| FAILED| ERROR| SKIPPED| ?$)", output, re.MULTILINE)
+        if not passes and started and catches([*PYTEST, started[-1]], limit):
+            return started[-1]
     return None

@@ -41,6 +41,9 @@ class Disk:
     def __init__(self) -> None:
         self.contents: dict[str, Change] = {}
         self.names: dict[str, Change] = {}
+        # The offsets of the writes since a file's last sync, and of those that a failed sync has lost.
+        self.unsynced: dict[str, set[int]] = {}
+        self.lost: dict[str, set[int]] = {}
         self.last_segment = ""
         self.violations: list[str] = []
 
@@ -54,10 +57,12 @@ class Disk:
             # After a failure, the kernel has marked the pages as clean, so only a new write makes a sync count.
             if self.contents.get(path, change).event != "failed-sync":
                 self.contents.pop(path, None)
+            self.unsynced.pop(path, None)
             self.names = {name: each for name, each in self.names.items() if posixpath.dirname(name) != path}
         elif event == "failed-sync":
             if path in self.contents:
                 self.contents[path] = change
+                self.lost.setdefault(path, set()).update(self.unsynced.pop(path, ()))
         elif event in ("rename", "link"):
             self._give_name(detail, path, change)
         elif event == "delete":
@@ -80,6 +85,12 @@ class Disk:
                 change = Change(change.thread, "commit")
         elif WAL.search(path):
             self.last_segment = path
+        self.unsynced.setdefault(path, set()).add(offset)
+        # A write behind the lost bytes does not bring them back. LMDB abandons the pages of a failed commit.
+        if self.lost.get(path) and offset > min(self.lost[path]) and not STORE.search(path):
+            change = Change(change.thread, "failed-sync")
+        else:
+            self.lost.pop(path, None)
         self.contents[path] = change
 
     def _give_name(self, source: str, path: str, change: Change) -> None:
@@ -102,13 +113,15 @@ class Disk:
             return
         if event == DONE:
             self._demand(event, "the program reports success", self.contents, self.names)
-        self.contents, self.names = {}, {}
+        self.contents, self.names, self.unsynced, self.lost = {}, {}, {}, {}
 
     def _given_by(self, thread: str) -> dict[str, Change]:
         """Another thread may be about to sync its own names."""
         return {name: each for name, each in self.names.items() if each.thread == thread and each.event != "create"}
 
     def _forget(self, path: str) -> None:
+        self.unsynced.pop(path, None)
+        self.lost.pop(path, None)
         self.contents, self.names = ({name: each for name, each in changes.items() if not is_within(name, path)}
                                      for changes in (self.contents, self.names))
 

@@ -24,3 +24,9 @@ def test_a_sync_that_is_taken_out_of_a_run(story, path, replacement, finding, mo
     syncs = re.compile(rf"^(\d+)\tsync\t(\S*{path})\t\n", re.MULTILINE)
     spoilt = syncs.sub(rf"\1\t{replacement}\t\2\t\n" if replacement else "", traces[0])
     assert any(finding in each for each in violations(spoilt))
+
+
+@pytest.mark.parametrize("offset, is_lost", [(0, False), (100, True)])
+def test_only_writing_the_same_bytes_again_makes_up_for_a_failed_sync(offset, is_lost):
+    calls = [("write", 0), ("failed-sync", ""), ("write", offset), ("sync", ""), ("done", "")]
+    assert bool(durability.violations("".join(f"1\t{event}\t/file\t{detail}\n" for event, detail in calls))) == is_lost

@@ -437,6 +437,17 @@ import Testing
     #expect(take(&core)?.committed.map(\.index) == [10])
   }
 
+  @Test func aDelayedSnapshotDoesNotUndoALaterOne() {
+    var core = makeCore(
+      1, members: [1, 2], hardState: HardState(term: 1, commit: 1), entries: log(1))
+    for index in [9, 5] as [LogIndex] {
+      let metadata = SnapshotMetadata(index: index, term: 1, confState: ConfState(voters: [1, 2]))
+      core.step(
+        Message(kind: .snapshot, to: 1, from: 2, term: 1, snapshot: Snapshot(metadata: metadata)))
+    }
+    #expect(take(&core)?.snapshot?.metadata.index == 9 && core.commit == 9)
+  }
+
   @Test func uselessSnapshotsAreIgnored() {
     let held = SnapshotMetadata(index: 2, term: 1, confState: ConfState(voters: [1, 2]))
     let foreign = SnapshotMetadata(index: 9, term: 1, confState: ConfState(voters: [2, 3]))
