@@ -3,7 +3,7 @@ public import ApusBase
 /// Something that has happened to a member's place in the cluster. It never contains a key.
 public struct ClusterEvent: Equatable, Sendable {
   public enum Kind: String, Sendable {
-    case start, campaign, vote, leader, commits, peer, snapshot, membership, alarm
+    case start, stall, campaign, vote, leader, commits, peer, snapshot, membership, alarm
     case catchUp = "catch-up"
   }
 
@@ -18,7 +18,7 @@ public struct ClusterEvent: Equatable, Sendable {
   public var text: String
   /// The member's role after the event.
   public var role: Role
-  /// For ``Kind/commits``: the length of the pause that has ended, in microseconds.
+  /// For ``Kind/commits`` and ``Kind/stall``: the length of the pause that has ended, in microseconds.
   public var pause: Int64?
 
   public init(number: Int64, time: Int64, kind: Kind, text: String, role: Role, pause: Int64?) {

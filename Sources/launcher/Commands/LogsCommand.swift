@@ -47,8 +47,10 @@ struct LogsCommand: ParsableCommand {
   }
 
   func run() throws {
-    // A member's name has no slash.
-    let folder = members.first.flatMap { $0.contains("/") ? $0 : nil }
+    // A member's name has no slash, and a member's own folder has no log of the launcher.
+    let folder = members.first.flatMap {
+      $0.contains("/") || (try? FileSystem.exists(Path.join($0, "launcher.log"))) == true ? $0 : nil
+    }
     let location = try folder.map(Self.open) ?? cluster.locate()
     let names = try select(members.dropFirst(folder == nil ? 0 : 1), among: location.memberNames)
     let paths = names.map(location.logPath)

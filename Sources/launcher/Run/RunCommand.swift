@@ -111,7 +111,7 @@ struct RunCommand: ParsableCommand {
           "launcher: the last faults and events (launcher logs --events \(cluster.folder) shows more):"
         )
         Files.writeAll(
-          STDERR_FILENO, timeline.suffix(Self.timelineLinesMax).map { $0 + "\n" }.joined())
+          STDERR_FILENO, timeline.map { $0 + "\n" }.joined())
       }
       if let seed { printError(FaultsCommand.advice(seed: seed, faultOptions)) }
       printError("launcher: the run failed; the members' logs are in \(cluster.folder)")
@@ -119,13 +119,16 @@ struct RunCommand: ParsableCommand {
     if keep { printError("launcher: the data is in \(cluster.folder)") }
   }
 
-  /// The faults and the members' events, from the first fault until the command has ended.
+  /// The last faults and the members' events after them. It begins with a fault, or is empty.
   private func timeline(of cluster: TemporaryCluster) -> [String] {
     guard let folder = try? LogFolder(cluster.folder) else { return [] }
     var logs = MergedLogs(
       folder, members: folder.memberNames, style: .pretty, showsOnlyEvents: true,
       palette: Palette(descriptor: STDERR_FILENO))
-    return logs.last(Self.timelineLinesMax).drop { !$0.isFault }.map(\.text)
+    let lines = logs.last(.max)
+    guard let last = lines.lastIndex(where: \.isFault) else { return [] }
+    let start = min(last, max(0, lines.count - Self.timelineLinesMax))
+    return lines[start...].drop { !$0.isFault }.prefix(2 * Self.timelineLinesMax).map(\.text)
   }
 
   /// - Returns: nil if the user's process has been killed.

@@ -12,6 +12,9 @@ struct ElectionEvents {
   private var loss: (cause: String, since: Instant)?
   /// The term of the last leader that this member has known.
   private var ledTerm: Term = 0
+  private var ranAt: Instant?
+  /// The last time in which the event loop did not run. Raft counts no ticks then.
+  private var stall: Range<Instant>?
 
   init(member: MemberID, tickInterval: Duration, electionTimeout: Duration) {
     (self.member, self.tickInterval, self.electionTimeout) = (member, tickInterval, electionTimeout)
@@ -19,10 +22,23 @@ struct ElectionEvents {
 
   var awaitsCommit: Bool { loss != nil }
 
+  /// Must be called with each tick, and before notes are written.
+  mutating func noticeStall(now: Instant, _ log: inout EventLog) {
+    guard let last = exchange(&ranAt, with: now), now > last + electionTimeout else { return }
+    stall = last..<now
+    log.write(.stall, "did not run for \(Self.text(now - last))", pause: now - last)
+  }
+
   mutating func write(_ note: ElectionNote, to log: inout EventLog) {
     switch note {
     case .lost(let leader, let reason):
-      let (cause, silence) = explain(reason, of: leader, log)
+      var (cause, silence) = explain(reason, of: leader, log)
+      // After a stall, an election timeout has yet to pass, which may be twice as long as the least.
+      if let stall = stall.take(), Instant.now < stall.upperBound + electionTimeout * 3 {
+        let length = Self.text(stall.upperBound - stall.lowerBound)
+        cause = "\(log.name(member)) did not run for \(length), and then \(cause)"
+        silence = Instant.now - stall.lowerBound
+      }
       loss = (cause, loss?.since ?? .now - silence)
       log.role = .leaderless
       let verb = leader == member ? "steps down" : "lost its leader"
@@ -35,6 +51,10 @@ struct ElectionEvents {
     case .voted(let candidate, let term):
       log.role = .leaderless
       log.write(.vote, "votes for \(log.name(candidate)) in term \(term)")
+    // This request has waited in a socket until after the election that it was for.
+    case .refused(let candidate, let term, _, .hasLeader(let leader))
+    where candidate == leader && term <= ledTerm:
+      break
     case .refused(let candidate, let term, let isPreVote, let reason):
       log.write(
         .vote,

@@ -11,7 +11,8 @@ struct EventLog {
   private static let repeatedMax = 32
 
   var role = ClusterEvent.Role.leaderless
-  var members: [MemberRecord]
+  /// The present members, and then the one that was removed last.
+  private(set) var members: [MemberRecord]
 
   private let list: EventList
   private let log: EtcdLogger
@@ -37,6 +38,11 @@ struct EventLog {
         number: number, time: WallClock.now.wholeMicroseconds, kind: kind, text: text, role: role,
         pause: pause?.wholeMicroseconds))
     log.info(text, ("event", kind.rawValue))
+  }
+
+  mutating func learn(_ present: [MemberRecord]) {
+    let former = members.filter { old in !present.contains { $0.id == old.id } }
+    members = present + former.prefix(1)
   }
 
   /// The ID stands in until the member has published its name.

@@ -42,13 +42,14 @@ final class EventRecorder: Sendable {
   }
 
   func learnNames(_ membership: Membership) {
-    state.withLock { $0.log.members = membership.members }
+    state.withLock { $0.log.learn(membership.members) }
   }
 
   // MARK: - Raft
 
   func noted(_ notes: [ElectionNote]) {
     state.withLock { state in
+      state.elections.noticeStall(now: .now, &state.log)
       for note in notes { state.elections.write(note, to: &state.log) }
       awaitsCommit.store(state.elections.awaitsCommit, ordering: .relaxed)
     }
@@ -79,6 +80,7 @@ final class EventRecorder: Sendable {
 
   func tick(_ store: StoreStatus) {
     state.withLock { state in
+      state.elections.noticeStall(now: .now, &state.log)
       if !state.catchUps.isEmpty { endCatchUps(&state) }
       guard store.applied >= commitAtStart else { return }
       let (members, alarms) = (store.membership.members, store.alarms)

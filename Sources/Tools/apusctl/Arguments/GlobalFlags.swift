@@ -66,7 +66,9 @@ enum GlobalFlags {
     if ["", "3"].contains(environment["ETCDCTL_API"]) { used.insert("ETCDCTL_API") }
     var remarks: [EnvironmentRemark] = []
     // The password in the environment belongs to the user in the environment.
-    let replacesUser = flags.isSet("user") && environment[variable("user")] != nil
+    let replacesUser =
+      flags.isSet("user")
+      && environment[variable("user")].map { $0 != flags.string("user") } == true
     for flag in all {
       let name = variable(flag.name)
       guard let value = environment[name] else { continue }

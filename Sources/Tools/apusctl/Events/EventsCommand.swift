@@ -45,7 +45,9 @@ enum EventsCommand {
     }
     for poll in 1... {
       try? await Task.sleep(for: pollInterval)
-      if poll % pollsPerSurvey == 0 { survey = try await probe.survey(after: survey) }
+      if poll % pollsPerSurvey == 0 || reader.mayHaveNewMembers {
+        survey = try await probe.survey(after: survey)
+      }
       _ = await reader.printNew(of: survey.members)
     }
   }
@@ -60,6 +62,8 @@ private struct EventReader {
   private var lastNumbers: [UInt64: Int64] = [:]
   /// The members that have been reported as missing.
   private var missing: Set<UInt64> = []
+  /// Whether the last events suggest that the members or their addresses have changed.
+  private(set) var mayHaveNewMembers = false
 
   /// - Parameter start: a time of ``WallClock``.
   init(_ session: Session, from start: Duration) {
@@ -91,6 +95,7 @@ private struct EventReader {
       case .failure: break
       }
     }
+    mayHaveNewMembers = merged.contains { [.membership, .catchUp].contains($0.event.kind) }
     let width = names.map(\.count).max() ?? 0
     for (event, position) in merged.sorted(by: { $0.event.time < $1.event.time }) {
       let name = session.console.outputPalette.name(names[position].padded(to: width), of: position)

@@ -45,8 +45,9 @@ enum HistoryCommand {
   ) async throws(EtcdClientError) -> String {
     var (next, revision) = try await history.pair(at: start)
     if next == nil {
-      guard let deletion = try await history.lastDeletion(through: revision) else {
-        return "The key does not exist, and was not deleted since the last compaction."
+      guard let deletion = try await lastDeletion(in: history, through: revision) else {
+        let state = start == 0 ? "does not exist" : "did not exist at revision \(start)"
+        return "The key \(state), and was not deleted since the last compaction."
       }
       let json: JSONValue = ["revision": .int(deletion), "deleted": .bool(true)]
       session.console.print(
@@ -59,10 +60,26 @@ enum HistoryCommand {
       let isFirst = pair.modRevision == pair.createRevision
       next = isFirst ? nil : try await history.pair(before: pair.modRevision)
       print(pair, after: next, session)
-      if isFirst { return "The key was created at revision \(pair.modRevision)." }
+      if isFirst {
+        return
+          "The key was created at revision \(pair.modRevision). If it was deleted before that, "
+          + "--rev \(pair.modRevision - 1) shows more."
+      }
       left -= 1
     }
     return "Earlier revisions have been compacted."
+  }
+
+  private static func lastDeletion(in history: KeyHistory, through revision: Int64)
+    async throws(EtcdClientError) -> Int64?
+  {
+    do { return try await history.lastDeletion(through: revision) } catch {
+      guard error.code == .deadlineExceeded else { throw error }
+      throw EtcdClientError(
+        .aborted,
+        "the key does not exist, and the search for its deletion did not end in time. Raise "
+          + "--command-timeout, or give --rev. Through etcd's proxy, the search never ends")
+    }
   }
 
   private static func print(

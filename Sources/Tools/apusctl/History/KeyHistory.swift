@@ -33,7 +33,7 @@ struct KeyHistory {
   {
     var request = Etcdserverpb_WatchCreateRequest()
     (request.key, request.startRevision, request.filters) = (key, start, [.noput])
-    let stream = try client.watch(request, requireLeader: true)
+    let stream = try client.watch(request, requireLeader: true, timeout: .standard)
     let asking = Task {
       while (try? await Task.sleep(for: Self.progressInterval)) != nil { stream.requestProgress() }
     }

@@ -37,7 +37,7 @@ def test_an_election_has_its_cause_its_votes_and_its_pause():
             by_name[event["member"]].wait_log(event["text"])
 
         old.signal(signal.SIGCONT)
-        wait_for(cluster, rf"{old.name}  steps down")
+        wait_for(cluster, rf"{old.name}  did not run for", rf"{old.name}  steps down, because {old.name} did not run")
         cluster.move_leader(old)
         wait_for(cluster, f"handed over to {old.name} at an operator's request")
         old.kill()
@@ -84,7 +84,7 @@ def test_the_history_of_a_key(kind):
             cluster.ctl("put", "k", value, check=True)
         newest = ["revision 4: version 3", "  {", '    "a": 1,', '-   "b": 2', '+   "b": 3', "  }"]
         assert history("--limit=1") == [*newest, "For earlier revisions, add --rev 3."]
-        assert history("--rev=2") == ["revision 2: version 1", r"+ one\x1b", "The key was created at revision 2."]
+        assert history("--rev=2") == ["revision 2: version 1", r"+ one\x1b", "The key was created at revision 2. If it was deleted before that, --rev 1 shows more."]
         cluster.ctl("del", "k", check=True)
         cluster.ctl("compact", "3", check=True)
         lines = history()

@@ -1,3 +1,4 @@
+import ApusBase
 import ApusDiagnosis
 import ApusObservability
 import RaftActor
@@ -39,4 +40,17 @@ private func events(_ notes: [ElectionNote]) -> [ClusterEvent] {
 @Test func theListOfEventsIsBounded() {
   let found = events((1...5000).map { .follows(2, $0) })
   #expect(found.count == EventList.countMax && found.last?.text == "follows two in term 5000")
+}
+
+@Test func aMemberThatWasStalledDoesNotBlameItsLeaderAlone() throws {
+  let list = EventList()
+  var log = EventLog(list, log: .silent(), members: [])
+  var elections = ElectionEvents(
+    member: 1, tickInterval: .milliseconds(100), electionTimeout: .seconds(60))
+  let now = Instant.now + .seconds(1000)
+  for time in [now - .seconds(90), now] { elections.noticeStall(now: time, &log) }
+  elections.write(.lost(leader: 2, .silent(ticks: 10)), to: &log)
+  let found = list.events(after: 0)
+  #expect(found.map(\.kind) == [.stall, .leader] && found.first?.pause == 90_000_000)
+  #expect(found.last?.text.contains("because 1 did not run for") == true)
 }

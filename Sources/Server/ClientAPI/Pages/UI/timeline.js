@@ -23,6 +23,7 @@ async function poll(member, signal) {
     for (const { number, time_us: time, pause_us: pause = 0, kind, text, role } of answer.events) {
       // Nothing is known of the time between the old process's last answer and this start.
       if (kind === "start" && lane.heard) lane.events.push({ time: lane.heard, role: "absent" });
+      if (kind === "stall") lane.events.push({ time: (time - pause) / 1e6, role: "absent" });
       lane.events.push({ time: time / 1e6, pause: pause / 1e6, kind, text, role: role === "candidate" ? "leaderless" : role });
       lane.after = number;
     }
