@@ -12,6 +12,7 @@ from . import bucket
 from .instruments import Instruments
 
 HOUR = 3600
+EVENTS_MAX = 1000
 # The members judge certificates by their fast clock, so these must outlast the longest soak.
 CERTIFICATE_DAYS = 3650
 BACKUP = f"s3://{s3_servers.BUCKET}/age"
@@ -94,4 +95,8 @@ class AgeingCluster(FullCluster):
         return {job: logs.count(job) for job in JOBS}
 
     def measure(self):
-        return self.instruments.measure({member.name: (member.process.pid, member.data) for member in self.members})
+        figures = self.instruments.measure({member.name: (member.process.pid, member.data) for member in self.members})
+        # Each leap of the clock is an event, whose text takes a block until the member's list of events is full.
+        for member in self.members:
+            figures[member.name, "blocks"] -= min(EVENTS_MAX, member.log_since_start().count('"logger":"events"'))
+        return figures
