@@ -307,7 +307,8 @@ def test_the_environment(cluster):
     run(STOCK, cluster.endpoints, "put", "e", "1")
     for program in (STOCK, APUSCTL):
         assert run(program, None, "get", "e", environment=endpoints)[0] == b"e\n1\n"
-        assert run(program, cluster.endpoints, "get", "e", environment=endpoints)[2] == 1
+        # Only apusctl lets the flag override the variable.
+        assert run(program, cluster.endpoints, "get", "e", environment=endpoints)[2] == (1 if program == STOCK else 0)
         out, _, code = run(program, None, "get", "none", environment={**endpoints, "ETCDCTL_WRITE_OUT": "json"})
         assert code == 0 and out.startswith(b'{"header":')
 

@@ -157,7 +157,8 @@ def test_a_suite_chooses_the_members_the_port_and_the_variable(run, tmp_path):
 
 
 def test_ctrl_c_ends_a_loop_of_runs(run):
-    assert "run failed" in finish(run("kill -INT $$; sleep 60"), -signal.SIGINT)[1]
+    # A job in the background inherits an ignored SIGINT.
+    assert "run failed" in finish(run("exec env --default-signal=INT sh -c 'kill -INT $$; sleep 60'"), -signal.SIGINT)[1]
     finish(run("exit 130"), 130)
 
 
