@@ -10,13 +10,15 @@ from collections.abc import Iterator
 GUARDING_CODE = [
     "RaftActor/Core", "RaftActor/WAL", "RaftActor/LogWriter.swift", "StoreActor/Auth", "StoreActor/Lease", "StoreActor/MVCC",
     "StoreActor/State", "Server/Storage", "Server/DataDirectory", "Server/Integrity", "Server/Bootstrap/Rejoining",
+    "Server/Bootstrap/Loading/StorageLoader.swift", "Server/Backup/Archiver/SnapshotUpload.swift",
     "Server/Backup/Format", "Server/Backup/Replay", "Server/Backup/Targets/Folder", "Server/ClientAPI/Auth",
     "Server/PeerTransport/Snapshots", "Support/Base/Files", "Support/TLS/Engine/ChainVerifier.swift", "Tools/SnapshotCommands",
     "Tools/apusctl/Commands/SnapshotCommand.swift"]
 GUARD, COMPARISON, SYNC, ERROR = "dropped guard", "shifted comparison", "dropped sync", "swallowed error"
 
 COMMENT_OR_STRING = re.compile(r'//[^\n]*|""".*?"""|#".*?"#|"(?:\\\((?:[^()\n]|\((?:[^()\n]|\([^()\n]*\))*\))*\)|\\.|[^"\\\n])*"', re.DOTALL)
-SYNCS = re.compile(r"\b(fsync|fdatasync|sync|syncData|syncName|syncTail|syncDirectory)\(|flush\(sync: true")
+SYNCS = re.compile(r"\b(fsync|fdatasync|sync|syncData|syncName|syncTail|syncDirectory|sealAfterBulkLoad)\(|flush\(sync: (?!false)")
+REFUSAL = re.compile(r"\s*(throw\b|return (false\b|X509_V_ERR|fail\()|obstacle = )")
 CHECKS = re.compile(r"\b(check(?!ed)|require|validate|verify)\w*\(")
 # A boundary decides a result for these. For a time or a size, it only decides when work is done.
 POSITIONS = re.compile(r"index|term\b|revision|commit|quorum|applied|match", re.IGNORECASE)
@@ -46,7 +48,8 @@ def find(sources: pathlib.Path) -> list[Slip]:
         for file in sorted((sources / place).rglob("*.swift")) if (sources / place).is_dir() else [sources / place]:
             text, path, last = file.read_text(), str(file.relative_to(sources)), (0, 0)
             code = COMMENT_OR_STRING.sub(blank, text)
-            for span, kind, template in sorted([*in_conditions(code, text), *in_statements(code, text)]):
+            places = [*in_conditions(code, text), *in_statements(code, text), *in_expressions(code)]
+            for span, kind, template in sorted(places, key=lambda place: (place[0][0], -place[0][1], place[1])):
                 if span[0] < last[1] and span != last:
                     continue
                 last, name = span, f"{file.name}: {kind}: {' '.join(text[slice(*span)].split())[:90]}"
@@ -60,7 +63,7 @@ def blank(match: re.Match[str]) -> str:
 
 
 def in_statements(code: str, text: str) -> Iterator[Place]:
-    for match in re.finditer(r"(?<![=,(\[])\n *(try [\w.]+\(.*\))$", code, re.MULTILINE):
+    for match in re.finditer(r"(?<![=,(\[])\n *(try [\w.?]+\(.*\))$", code, re.MULTILINE):
         is_result = re.search(r"-> [^{}]*\{$", code[max(0, match.start() - 120):match.start()])
         if is_result or match[1].count("(") != match[1].count(")") or "{" in match[1]:
             continue
@@ -72,6 +75,15 @@ def in_statements(code: str, text: str) -> Iterator[Place]:
                                          f"if isOn(slip: NUMBER) {{ _ = try? {text[match.start(1) + 4:match.end(1)]} }} else {{ CODE }}; threw = false }}")
 
 
+def in_expressions(code: str) -> Iterator[Place]:
+    """Syncs that share their line with other code."""
+    for match in re.finditer(r"(?:\{|\bin) (try [\w.?]+\([^{}\n]*\)) \}", code):
+        if SYNCS.search(match[1]):
+            yield match.span(1), SYNC, "if !slip(NUMBER) { CODE }"
+    for match in re.finditer(r"\b(fsync|fdatasync|mdb_env_sync)\([^()]*\)", code):
+        yield match.span(), SYNC, "(slip(NUMBER) ? 0 : CODE)"
+
+
 def in_conditions(code: str, text: str) -> Iterator[Place]:
     for keyword in re.finditer(r"(?<![#\w.(])(guard|if|while) ", code):
         rest, is_guard = outermost(code[keyword.end():keyword.end() + 1000]), keyword[1] == "guard"
@@ -79,13 +91,13 @@ def in_conditions(code: str, text: str) -> Iterator[Place]:
         if not stop:
             continue
         clauses = list(re.finditer(r"[^,\s](?:[^,]*[^,\s])?", rest[:stop.start()]))
-        throws = keyword[1] == "if" and re.match(r"\s*throw\b", code[keyword.end() + stop.end():])
+        refuses = keyword[1] == "if" and REFUSAL.match(code, keyword.end() + stop.end())
         for clause in clauses:
             span = keyword.end() + clause.start(), keyword.end() + clause.end()
             condition = code[slice(*span)]
             if re.match(r"(let|var|case)\b|#", condition) or SHORTCUT.fullmatch(condition):
                 continue
-            if is_guard or throws and clause is clauses[-1]:
+            if is_guard or refuses and clause is clauses[-1]:
                 yield span, SYNC if SYNCS.search(condition) else GUARD, f"(slip(NUMBER) ? {str(is_guard).lower()} : (CODE))"
             if "\n" not in condition and POSITIONS.search(condition) and (sign := re.search("|".join(SHIFTED), condition)):
                 shifted = text[span[0]:span[0] + sign.start()] + SHIFTED[sign[0]] + text[span[0] + sign.end():span[1]]
