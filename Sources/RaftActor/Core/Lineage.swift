@@ -116,8 +116,7 @@ public struct Lineage: Codable, Equatable, Sendable {
 
   /// The lineage of a store that ends at this position.
   ///
-  /// etcd and earlier releases carry `stored` along without updating it. It counts only if it ends
-  /// where the store does.
+  /// etcd carries `stored` along without updating it, so it counts only if it ends where the store does.
   public init(stored: Bytes?, index: LogIndex, term: Term) {
     self.init(index: index, term: term)
     guard let stored, stored.count % 24 == 8 else { return }

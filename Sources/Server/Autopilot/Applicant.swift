@@ -102,9 +102,7 @@ public struct Applicant: Sendable {
     let all = (reports + [own]).sorted { $0.address.name < $1.address.name }
     let hasVoter = all.contains { ChosenID.asksForVote($0.id) }
     func votes(_ id: MemberID) -> Bool { !hasVoter || ChosenID.asksForVote(id) }
-    guard all.first(where: { votes($0.id) || $0.defersToVoters != true }) == own else {
-      return .wait(.founders)
-    }
+    guard all.first(where: { votes($0.id) }) == own else { return .wait(.founders) }
     let members = all.map { ClusterView.Member(id: $0.id, $0.address, isLearner: !votes($0.id)) }
       .sorted { $0.id < $1.id }
     // Responses are from different moments. Equal IDs in two rounds prove that all founders were

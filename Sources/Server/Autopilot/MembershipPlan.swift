@@ -193,9 +193,10 @@ struct MembershipPlan {
         isExtra: isExtra))
   }
 
-  /// A member whose URL has passed to an applicant has lost its data, and applies no more entries.
+  /// Only etcd refuses such a learner. A member whose URL has passed to an applicant has lost its
+  /// data, and applies no more entries.
   private func acceptsExtraLearner(_ member: ClusterView.Member) -> Bool {
-    member.id == leader || reports.member(member)?.pilot?.acceptsExtraLearner == true
+    member.id == leader || reports.member(member)?.pilot != nil
       || reports.applicant(at: MemberAddress(name: member.name, peerURLs: member.peerURLs)) != nil
   }
 }

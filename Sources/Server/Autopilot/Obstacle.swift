@@ -74,8 +74,8 @@ public enum Obstacle: String, Codable, CaseIterable, Sendable {
       "the leader cannot reach the member at its peer URL; check DNS, firewalls and certificates"
     case .learnerLimit:
       "the cluster has as many learners as --max-learners allows, or one beside etcd. A future "
-        + "voter may exceed that limit only while all members are running this release of Apus or a "
-        + "later one; start or upgrade them, or promote or remove a learner"
+        + "voter may exceed that limit only while all members are up and run Apus; start them, or "
+        + "promote or remove a learner"
     case .unhealthy:
       "the change would leave too few healthy voters for a quorum; start the members that are down"
     case .lastVoter:
@@ -89,8 +89,8 @@ public enum Obstacle: String, Codable, CaseIterable, Sendable {
         + "another member. These files may be their only copy, so the member does not join. See "
         + "docs/operate/disaster-recovery.md#members-have-different-histories"
     case .unproven:
-      "the leader has not shown that it holds everything that this member has committed. If it runs "
-        + "an earlier release, upgrade it, or replace this member by hand (member remove, member add)"
+      "the leader has not shown that it holds everything that this member has committed. If this lasts, "
+        + "replace this member by hand (member remove, member add)"
     case .noSpace:
       "the disk has no space for a new copy of the data beside the old files. Free twice the store's "
         + "size plus 64 MiB, or move the directory \"member\" to another disk"

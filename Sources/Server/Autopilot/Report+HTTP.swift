@@ -20,7 +20,7 @@ extension ProtocolRuntime {
   {
     let response = try await get(url, Report.path, body: own.peerJSON, timeout: timeout)
     if let response, response.status == 200 { return Report(json: response.body) }
-    // etcd and earlier releases of Apus only list their members.
+    // etcd only lists its members.
     guard response?.status == 404, let list = try await get(url, "/members", timeout: timeout),
       list.status == 200, let cluster = list.cluster,
       let records = MemberRecord.list(decodingJSON: list.body)

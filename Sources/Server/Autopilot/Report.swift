@@ -48,14 +48,14 @@ public struct ApplicantReport: Codable, Equatable, Sendable {
   public var refusesToFound: Bool
   /// The cluster that it asks to join or leave; nil until it has found exactly one with a leader.
   public var cluster: ClusterID?
-  /// Whether it leaves the founding to a voter if it is to be a learner. Nil up to release 0.6.0.
-  public var defersToVoters: Bool? = true
+  /// Only release 0.7.0 reads this. Without it, a voter would leave the founding to a learner.
+  var defersToVoters: Bool? = true
 }
 
 /// The report of a running member.
 public struct MemberReport: Codable, Equatable, Sendable {
   public var view: ClusterView
-  /// Nil for etcd and earlier releases of Apus, which only list their members.
+  /// Nil for etcd, which only lists its members.
   public var pilot: PilotReport?
 
   public init(view: ClusterView, pilot: PilotReport? = nil) {
@@ -81,9 +81,9 @@ public struct PilotReport: Codable, Equatable, Sendable {
   public var listed: [MemberAddress]
   /// On the leader: why it does not grant a request to join or leave, by member name.
   public var refusals: [String: Obstacle]
-  /// Whether it applies the addition of a learner beyond `--max-learners`. Nil in earlier releases.
-  public var acceptsExtraLearner: Bool? = true
-  /// See ``DelayHistory/reported``. Nil in earlier releases, like `hasSpace`.
-  public var delays: Delays?
-  public var hasSpace: Bool?
+  /// See ``DelayHistory/reported``.
+  public var delays: Delays
+  public var hasSpace: Bool
+  /// Only release 0.7.0 reads this. Without it, a leader would not exceed `--max-learners`.
+  var acceptsExtraLearner: Bool? = true
 }

@@ -33,8 +33,8 @@ package actor PeerGuard: ProtocolActor, KinSource {
   private var held: [MemberID: [Message]] = [:]
   /// The result of the latest question to each peer, if it has responded.
   private var states: [MemberID: PeerState] = [:]
-  /// See ``HistoryReport/stampsLocks``. It is remembered while a peer does not respond.
-  private var stampsLocks: [MemberID: Bool] = [:]
+  /// It is remembered while a peer does not respond.
+  private var runsApus: [MemberID: Bool] = [:]
   /// Processes that take this member for a peer, although it does not know them.
   private var callers: [MemberID: (urls: [String], at: Instant)] = [:]
   /// The peers that are being examined, and whether each must be examined once more.
@@ -66,7 +66,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
       callers = callers.filter { runtime.now - $0.value.at < host.configuration.surveyTimeout * 2 }
       for (peer, standing) in standings.sorted(by: { $0.key < $1.key }) {
         if urls(of: peer).isEmpty {
-          (standings[peer], states[peer], stampsLocks[peer]) = (nil, nil, nil)
+          (standings[peer], states[peer], runsApus[peer]) = (nil, nil, nil)
         } else if standing != .kin || leader == 0 || peer == leader && leader != previousLeader {
           if examining[peer] == nil { examine(peer) }
         }
@@ -120,7 +120,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
     }
   }
 
-  package var allPeersStampLocks: Bool { peers().allSatisfy { stampsLocks[$0.id] == true } }
+  package var allPeersRunApus: Bool { peers().allSatisfy { runsApus[$0.id] == true } }
 
   package var report: HistoryReport {
     var report = HistoryReport(
@@ -256,7 +256,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
     }
     states[peer] = answer
     guard var state = answer else { return nil }
-    stampsLocks[peer] = state.history?.stampsLocks
+    runsApus[peer] = state.history != nil
     if state.cluster != host.owner.clusterID || kinship.isStranger(state) { return .stranger }
     guard let data = start.founding else { return .kin }
     if data.differs(fromOriginOf: state) { return .stranger }

@@ -65,7 +65,7 @@ extension Metrics {
     return refusals(of: call) > 1 && times.contains { $0["call"] == call && $0.value >= time }
   }
 
-  /// Nil if the member names none, like releases up to 0.6.0.
+  /// Nil if the member names no such client.
   fileprivate func refusedRenewers(since time: Double) -> String? {
     let clients = series("apus_auth_last_refused_renewal_timestamp_seconds")
       .filter { $0.value >= time }.sorted { $0.value > $1.value }.compactMap { $0["client"] }

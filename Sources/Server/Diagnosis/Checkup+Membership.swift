@@ -73,7 +73,7 @@ extension Checkup {
     }
   }
 
-  /// etcd and Apus up to 0.6.0 judge a new learner by their own limit, and do not report it.
+  /// etcd judges a new learner by its own limit, and does not report it.
   private static func compareLearnerLimits(_ figures: ClusterFigures, _ outcome: inout Outcome) {
     if let values = figures.differences(in: "max_learners") {
       outcome.details.append("--max-learners differs (\(values)); give all members the same value")

@@ -39,7 +39,9 @@ extension Checkup {
           + "the other members\(consequence)", advice)
     }
     if !outcome.findings.isEmpty { outcome.seen = "the members have compared their delays" }
-    if outcome.seen.isEmpty { outcome.unseen = ["slow members: needs the metrics of Apus 0.3.0"] }
+    if outcome.seen.isEmpty {
+      outcome.unseen = ["slow members: needs the metrics of an Apus member"]
+    }
     return outcome
   }
 }

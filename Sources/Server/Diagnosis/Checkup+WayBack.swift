@@ -66,10 +66,9 @@ extension Checkup {
 
   /// Only an operator knows whether such a copy is still needed, so it is named, but is no finding.
   static func keptFiles(_ figures: ClusterFigures) -> Outcome {
-    // Earlier releases list no files, and lack this metric.
-    let members = figures.members.filter { $0.metrics?["apus_etcd_db_appends_total"] != nil }
+    let members = figures.members.filter { $0.apusVersion != nil }
     var outcome = Outcome("copies")
-    let others = figures.members.filter { other in !members.contains { $0.id == other.id } }
+    let others = figures.members.filter { $0.apusVersion == nil }
     if !others.isEmpty { outcome.unseen = ["old copies of the data on \(others.labels)"] }
     guard !members.isEmpty else { return outcome }
     let copies = members.flatMap { member in

@@ -168,7 +168,7 @@ public struct MemberFigures: Sendable {
   /// Nil for etcd, and for a member without metrics.
   var apusVersion: String? { metrics?.series("apus_build_info").first?["version"] }
 
-  /// A series of `apus_setting`. Nil for etcd and for Apus up to 0.6.0.
+  /// A series of `apus_setting`. Nil for etcd.
   func setting(_ name: String) -> Double? {
     metrics?.series("apus_setting").first { $0["name"] == name }?.value
   }

@@ -8,10 +8,10 @@ public struct MemberContext: Equatable, Sendable {
   /// Tells a promotion from an addition: the kind of change is the same.
   public let isPromote: Bool
   /// The learner is added whatever the limit is. Only Apus reads this, so a leader sets it only if
-  /// all members report that they do.
+  /// all members run Apus.
   public let isExtraLearner: Bool
-  /// The limit by which all members judge this addition of a learner. etcd and Apus up to 0.6.0
-  /// neither write nor read it.
+  /// The limit by which all members judge this addition of a learner. etcd neither writes nor
+  /// reads it.
   public var maxLearners: Int?
 
   public init(record: MemberRecord, isPromote: Bool = false, isExtraLearner: Bool = false) {

@@ -51,14 +51,10 @@ import Testing
     #expect(view.members.map(\.name).sorted() == ["a", "b", "c"] && id == first.ticket.id)
   }
 
-  @Test mutating func theFirstVoterFoundsUnlessAnOlderLearnerBeforeItWould() throws {
+  @Test mutating func theFirstVoterFoundsEvenIfALearnerComesBeforeIt() {
     first = Applicant(settings: settings("b"), ticket: Ticket(), seed: 2)
     let learner = Applicant(settings: settings("a"), ticket: Ticket(), asksForVote: false, seed: 1)
-    var older = try #require(learner.report.applicant)
-    older.defersToVoters = nil
     var responses = blank(settings("c"), seed: 3)
-    responses["http://a:2380"] = .applicant(older)
-    #expect(decide(responses) == .wait(.founders))
     responses["http://a:2380"] = learner.report
     guard case .found(let view, _) = decide(responses) else {
       Issue.record("no cluster was founded")

@@ -217,16 +217,16 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     #expect(scene.passes(heartbeat))
   }
 
-  @Test func locksAreStampedOnlyIfEveryPeerHasSaidSo() {
-    func areStamped() -> Bool { scene.peerGuard.assumeIsolated { $0.allPeersStampLocks } }
+  @Test func allPeersRunApusOnlyIfEachHasShownIt() {
+    func allRunApus() -> Bool { scene.peerGuard.assumeIsolated { $0.allPeersRunApus } }
     scene.meet(2, own)
-    #expect(!areStamped())
+    #expect(!allRunApus())
     scene.meet(3, own)
     scene.peers = [:]
     scene.reconnect(3)
-    #expect(areStamped())
+    #expect(allRunApus())
     scene.meet(3, nil)
-    #expect(!areStamped())
+    #expect(!allRunApus())
   }
 
   @Test(arguments: [(false, 7, true), (true, 7, false), (true, 8, true)] as [(Bool, UInt64, Bool)])

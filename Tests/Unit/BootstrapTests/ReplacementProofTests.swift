@@ -10,12 +10,13 @@ import Testing
 
 /// Member 3 has ten entries of term 2, and asks to come back as member 4. Member 1 leads.
 private struct Round {
-  var isDamaged = true
   var isAdmitted = false
   var leader: MemberID = 1
   var ownerName = "m3"
   var isOwnerRemoved = false
-  /// Nil if the leader runs a release that does not report its history.
+  /// The ID under which it is admitted. An operator's `member add` gives another one than it asks for.
+  var place: MemberID = 4
+  /// Nil if member 1 runs etcd, which reports no history.
   var lineage: Lineage? = Round.lineage(count: 10)
   var reporter = WALMetadata(nodeID: 1, clusterID: 7)
   var isIntact = true
@@ -26,7 +27,7 @@ private struct Round {
 
   var proof: ReplacementProof {
     let names: [MemberID: String?] = [
-      1: "m1", 3: isOwnerRemoved ? nil : ownerName, 4: isAdmitted ? "m3" : nil,
+      1: "m1", 3: isOwnerRemoved ? nil : ownerName, place: isAdmitted ? "m3" : nil,
     ]
     let records = names.compactMap { id, name in
       name.map { MemberRecord(id: id, peerURLs: ["http://\($0)"], name: $0, isLearner: false) }
@@ -35,7 +36,7 @@ private struct Round {
       cluster: 7, Membership(members: records, removed: isOwnerRemoved ? [3] : []))
     let pilot = PilotReport(
       id: 1, leader: leader, isAutomatic: true, isLeaving: false, priority: 1, canLead: true,
-      listed: [], refusals: [:], delays: nil, hasSpace: true)
+      listed: [], refusals: [:], delays: [:], hasSpace: true)
     var history = lineage.map {
       HistoryReport(owner: reporter, leader: leader, lineage: $0, sizeBytes: 0)
     }
@@ -44,11 +45,13 @@ private struct Round {
       DataCopy(
         store: Self.lineage(count: 10), storeOwner: WALMetadata(nodeID: 3, clusterID: 7),
         members: [], wal: nil, isWALWhole: false),
-      isDamaged: isDamaged, isAdmitted ? .join(view, as: 4) : .wait(.quorum),
+      isAdmitted ? .join(view, as: place) : .wait(.quorum),
       applicant: ApplicantReport(
         address: MemberAddress(name: "m3", peerURLs: ["http://m3"]), id: 4, isLeaving: false,
         founders: [], clusterToken: "", refusesToFound: true, cluster: 7),
-      responses: ["http://m1": .member(MemberReport(view: view, pilot: pilot))],
+      responses: [
+        "http://m1": .member(MemberReport(view: view, pilot: history == nil ? nil : pilot))
+      ],
       peers: [
         PeerState(url: "http://m1", cluster: 7, members: records, origin: nil, history: history)
       ])
@@ -68,7 +71,7 @@ private struct Round {
       (Round(lineage: Round.lineage(count: 10, request: 2)), .otherHistory),
       (Round(reporter: WALMetadata(nodeID: 2, clusterID: 7)), .unproven),
       (Round(reporter: WALMetadata(nodeID: 1, clusterID: 8)), .unproven),
-      (Round(isDamaged: false, lineage: nil), .unproven),
+      (Round(lineage: nil), .unproven),
       (Round(ownerName: "another"), .unusableData),
     ]
     for (number, (template, obstacle)) in rounds.enumerated() {
@@ -76,6 +79,11 @@ private struct Round {
       round.isAdmitted = isAdmitted
       #expect(round.proof.obstacle == obstacle && round.proof.witness == nil, "round \(number)")
     }
+  }
+
+  @Test func onlyAnOperatorAdmitsAMemberWithoutAProof() {
+    #expect(Round(isAdmitted: true, place: 4, lineage: nil).proof.obstacle == .unproven)
+    #expect(Round(isAdmitted: true, place: 5, lineage: nil).proof.obstacle == nil)
   }
 
   @Test func beforeTheAdmissionOnlyAnIntactLeaderCounts() {

@@ -72,7 +72,7 @@ private func edit(_ member: inout MemberFigures, _ change: (inout MemberFigures.
   #expect(checkup.findings == [])
   #expect(
     checkup.outcomes.filter { $0.state != .ok }.map(\.check) == [
-      "rollback", "copies", "production",
+      "rollback", "production",
     ])
   #expect(checkup.json["healthy"]?.flag == true)
   #expect(checkup.json["checks"]?.elements?.count == 26)

@@ -16,10 +16,10 @@ struct Candidate: Sendable {
 
   var isFit: Bool { report?.pilot.map { $0.canLead && !$0.isLeaving } ?? true }
 
-  /// Empty for etcd, and for Apus before 0.3.0.
+  /// Empty for etcd.
   var delays: Delays {
     // The numbers come from another process, and sums of them must not overflow.
-    report?.pilot?.delays?.mapValues { Int(UInt32(clamping: $0)) } ?? [:]
+    report?.pilot?.delays.mapValues { Int(UInt32(clamping: $0)) } ?? [:]
   }
 
   /// The milliseconds that each commit would wait for this voter as the leader. Its disk does not count,

@@ -17,7 +17,7 @@ struct Comparison: Sendable {
   init(_ own: Delays, _ observation: Observation, others: [PilotReport]) {
     let quorum = observation.quorum
     func faster(_ cause: DelayCause) -> [PilotReport] {
-      others.filter { $0.delays?[cause] ?? .max < (own[cause] ?? 0) / Self.slowFactor }
+      others.filter { $0.delays[cause] ?? .max < (own[cause] ?? 0) / Self.slowFactor }
     }
     let cause = DelayCause.allCases.first { faster($0).count >= max(1, min(quorum, others.count)) }
     self.cause = cause

@@ -61,7 +61,7 @@ extension FoundingData {
         return true
       }
     }
-    // Only the unusual state counts, so that the usual ones keep the fingerprint of release 0.2.0.
+    // Fingerprints are stored, so the usual states of authentication must not add a byte.
     if hasUsers, !machine.auth.isEnabled { tables = CRC32C.extend(tables, Bytes([0])) }
     self.init(
       hash: hash, hasLeases: machine.lessor.count > 0,

@@ -16,10 +16,10 @@ package enum ForceFlag {
     fileprivate var peerURLs: [String] = []
     /// Ties the mark to its data, because a fresh copy can be laid over the directory.
     fileprivate var lineage = Lineage()
-    /// The start's `--force-new-cluster-bump-amount`. Nil in the marks of releases that ignored it.
+    /// The start's `--force-new-cluster-bump-amount`. A stored mark may lack it.
     private var revisionBump: Int64?
 
-    /// Stands for the mark of release 0.2.0, which has no content.
+    /// Stands for a mark whose file is empty or cannot be decoded.
     package init() {}
 
     package init(_ configuration: MemberConfiguration, _ start: StartingPoint) {

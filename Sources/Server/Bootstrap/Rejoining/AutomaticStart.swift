@@ -160,8 +160,7 @@ package struct AutomaticStart: Sendable {
   ) throws -> Obstacle? {
     guard let (copy, cause) = former, let own = applicant.report.applicant else { return nil }
     let proof = ReplacementProof(
-      copy, isDamaged: cause.isDamage, decision, applicant: own,
-      responses: responses, peers: peers)
+      copy, decision, applicant: own, responses: responses, peers: peers)
     if let owner = proof.removedOwner, !cause.isDamage, try host.retirement == nil {
       try host.save(Retirement(member: owner, lostEntry: nil))
     }

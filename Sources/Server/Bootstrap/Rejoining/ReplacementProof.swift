@@ -6,7 +6,8 @@ import RaftActor
 
 /// Whether one round of responses allows a member to give up its files.
 struct ReplacementProof {
-  /// Why it does not; nil if it does, or if the ``Applicant`` waits for another reason anyway.
+  /// Why the member must keep its files. Nil if it need not, or if the ``Applicant`` waits for
+  /// another reason anyway.
   private(set) var obstacle: Obstacle?
   /// A member that has the data in these files.
   private(set) var witness: HistoryReport?
@@ -15,7 +16,7 @@ struct ReplacementProof {
 
   /// - Parameter applicant: as it has reported itself.
   init(
-    _ copy: DataCopy, isDamaged: Bool, _ decision: Applicant.Decision, applicant: ApplicantReport,
+    _ copy: DataCopy, _ decision: Applicant.Decision, applicant: ApplicantReport,
     responses: [String: Report], peers: [PeerState]
   ) {
     guard copy.holdsWrites else { return }
@@ -36,13 +37,7 @@ struct ReplacementProof {
     guard let best = reports.min(by: { $0.coverage < $1.coverage }) else {
       // With `member add`, an operator has decided. That is the only way to join an etcd leader.
       let isAutomatic = place.map { $0 == applicant.id } ?? (applicant.cluster != nil)
-      // An earlier release can prove nothing. Damaged files are of no use where they are, and a rolling
-      // upgrade would wait for this member forever.
-      let isUpgrading = peers.filter { $0.history == nil }.compactMap { responses[$0.url]?.member }
-        .contains {
-          candidates.contains($0) && $0.view.cluster == copy.cluster ?? $0.view.cluster
-        }
-      if isAutomatic, !(isDamaged && isUpgrading) { obstacle = .unproven }
+      if isAutomatic { obstacle = .unproven }
       return
     }
     let belongsToOther = copy.owners.compactMap { best.view[id: $0] }.contains {

@@ -41,8 +41,6 @@ final class MemberView {
   var links = LinkTimes()
   /// False unless every member is known to follow the rules of ``AcquireMachine``.
   var allMembersStampLocks = true
-  /// Both came with release 0.3.0.
-  var allMembersKnowLeaseLimits: Bool { allMembersStampLocks }
 
   var ids: RequestIDGenerator
 

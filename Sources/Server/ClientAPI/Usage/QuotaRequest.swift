@@ -5,8 +5,8 @@ import ApusUsage
 import EtcdAPI
 import StoreActor
 
-/// What a write or the grant of a lease asks of the quotas, and how far it has got with them. It
-/// counts as in flight under those that it has passed, until it is destroyed.
+/// The progress of a write or a lease grant through the quota checks. Until it is destroyed, it
+/// counts as in flight under each quota that it has passed.
 final class QuotaRequest {
   /// Nil for the grant of a lease, and for a write that only the alarm concerns.
   let txn: Txn?
@@ -74,18 +74,18 @@ final class QuotaRequest {
     try member.storeStatus.auth.checkTxn(caller, txn, nil)
     guard txn.mayChangeQuotas else { return }
     try member.quotas.table.checkDefinitions(in: txn, by: caller, member.storeStatus.auth)
-    if !member.allMembersKnowLeaseLimits, member.quotas.table.addsLeaseLimit(txn) {
+    if !member.allMembersStampLocks, member.quotas.table.addsLeaseLimit(txn) {
       throw EtcdError(
         .failedPrecondition,
-        "apus: a limit on leases needs all members to be reachable and to run Apus 0.3.0 or later, "
-          + "because an older member would ignore the whole quota")
+        "apus: a limit on leases needs all members to be reachable and to run Apus, because etcd "
+          + "would ignore the quota")
     }
   }
 }
 
 extension Txn {
   /// Whether it attaches a key to a lease, and the permission for that will not be checked when it is
-  /// applied. That check would make members of older releases diverge, so the proposer makes it.
+  /// applied. That check would make members of older etcd releases diverge, so the proposer makes it.
   func needsLeaseCheck(for caller: AuthCaller, at member: MemberView) -> Bool {
     !member.storeStatus.rules.guardsPutsInTxns && !member.storeStatus.auth.isAdmin(caller)
       && puts.contains { $0.lease != 0 }

@@ -17,8 +17,8 @@ package struct HistoryReport: Codable, Sendable {
   package var sizeBytes: Int64
   /// False while it knows of damage in its store.
   package var isIntact = true
-  /// Whether a call that adopts a lock's key writes it again. Nil in release 0.2.0.
-  package var stampsLocks: Bool? = true
+  /// Only release 0.7.0 reads this. Without it, a member would treat its peer's locks like etcd's.
+  var stampsLocks: Bool? = true
 
   package init(owner: WALMetadata, leader: MemberID, lineage: Lineage, sizeBytes: Int64) {
     cluster = owner.clusterID
@@ -40,7 +40,7 @@ package struct PeerState: Sendable {
   /// Empty while it replays the beginning of its WAL, or waits for its first snapshot.
   package let members: [MemberRecord]
   package let origin: String?
-  /// Nil for etcd and for Apus before 0.2.0.
+  /// Nil for etcd.
   package let history: HistoryReport?
 
   /// A member publishes its client URLs before it serves, so they prove that it has run.

@@ -39,7 +39,7 @@ enum RepairObstacle: Error, Equatable, CustomStringConvertible {
     let first = reports.filter(\.wantsRepair).map(\.id).min()
     if let first, first < member { return .waitsFor(first) }
     // A higher ID may have asked before this member wanted a repair.
-    return reports.filter { $0.isLeaving == true }.map(\.id).min().map { .waitsFor($0) }
+    return reports.filter(\.isLeaving).map(\.id).min().map { .waitsFor($0) }
   }
 
   /// The figure is rounded up, so that the reason does not change with every write to the cluster.
@@ -65,8 +65,8 @@ enum RepairObstacle: Error, Equatable, CustomStringConvertible {
         + "or use --membership=auto"
     case .noQuorumWithoutMember: "the other members would have no quorum during the repair"
     case .noDonor:
-      "no reachable member has an intact store and can send it (etcd and earlier releases of Apus "
-        + "cannot); start such a member, replace this one, or restore a backup"
+      "no reachable member has an intact store and can send it (etcd cannot); start such a member, "
+        + "replace this one, or restore a backup"
     case .donorsDiffer: "the other members' hashes differ, and no majority shows which is right"
     case .otherHistory:
       "the other members lack entries that this member has committed. \(Damage.historyAdvice)"

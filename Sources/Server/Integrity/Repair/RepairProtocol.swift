@@ -49,14 +49,14 @@ package struct MemberCondition: Codable, Sendable {
   var hash: RoundHash
   /// The digest of its leases, users and roles in that round, if it has one.
   var tables: UInt32?
-  /// It may leave service without asking again. Earlier releases do not report this.
-  var isLeaving: Bool?
+  /// It may leave service without asking again.
+  var isLeaving = false
 }
 
 /// A peer's response to a request for its condition.
 package enum PeerCondition: Sendable {
   case reported(MemberCondition)
-  /// It runs, but is etcd or an earlier release of Apus.
+  /// It runs etcd.
   case unsupported
   case unknown
 

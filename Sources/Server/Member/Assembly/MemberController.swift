@@ -33,7 +33,7 @@ actor MemberController: InboxActor {
   private var retriesAuthFile = false
   private var loggedVersion = ""
   private var loggedDowngrade: DowngradeInfo?
-  private var toldLockRules: Bool?
+  private var toldAllRunApus: Bool?
   private var toldTokenCount = false
 
   init(_ wiring: MemberWiring, _ protocols: SlowProtocols, _ authFile: AuthFileApplier?) {
@@ -62,7 +62,7 @@ actor MemberController: InboxActor {
 
   private func tick() {
     ticks += 1
-    tellLockRules()
+    tellWhetherAllRunApus()
     tellTokenCount()
     if retriesAuthFile, ticks % 5 == 0 { applyAuthFile() }
   }
@@ -95,10 +95,10 @@ actor MemberController: InboxActor {
     }
   }
 
-  private func tellLockRules() {
-    let areStamped = protocols.peerGuard.assumeIsolated { $0.allPeersStampLocks }
-    if areStamped != toldLockRules { servers.send(.allMembersStampLocks(areStamped)) }
-    toldLockRules = areStamped
+  private func tellWhetherAllRunApus() {
+    let allRunApus = protocols.peerGuard.assumeIsolated { $0.allPeersRunApus }
+    if allRunApus != toldAllRunApus { servers.send(.allMembersStampLocks(allRunApus)) }
+    toldAllRunApus = allRunApus
   }
 
   private func tellTokenCount() {

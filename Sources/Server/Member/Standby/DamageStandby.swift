@@ -22,10 +22,7 @@ struct DamageStandby {
     guard let text = getenv(variable).map({ String(cString: $0) }) else { return nil }
     unsetenv(variable)
     let parts = text.split(separator: ":", maxSplits: 1).map(String.init)
-    guard parts.count == 2, let kind = Damage.Kind(rawValue: parts[0]) else {
-      // The program was upgraded while an earlier release ran, which passes only the reason.
-      return Damage(kind: .store, reason: text)
-    }
+    guard parts.count == 2, let kind = Damage.Kind(rawValue: parts[0]) else { return nil }
     return Damage(kind: kind, reason: parts[1])
   }
 

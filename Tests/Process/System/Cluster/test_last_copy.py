@@ -122,7 +122,7 @@ def test_a_force_flag_that_stays_costs_no_write():
         before = settles(cluster, cluster.members)
         assert has(cluster, m2, "first")
 
-        # An earlier release has left no mark.
+        # A full disk can keep a start from leaving its mark.
         mark = m1.data / "member" / "forced"
         mark.rename(cluster.folder / "mark")
         m1.stop()

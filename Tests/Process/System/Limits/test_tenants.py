@@ -219,7 +219,7 @@ def test_a_quota_is_set_during_nospace_and_etcd_agrees(api):
             for _ in range(200):
                 apus.put(b"/t/key", bytes(200_000), timeout=20)
         apusctl(cluster, "quota", "set", "/t/", "--keys=1", at=cluster.members[0])
-        assert "0.3.0 or later" in apusctl(cluster, "quota", "set", "/t/", "--leases=1", at=cluster.members[0], fails=True)
+        assert "and to run Apus" in apusctl(cluster, "quota", "set", "/t/", "--leases=1", at=cluster.members[0], fails=True)
         assert etcd.get(b"__apus/quota//t/", timeout=20).count == 1
         assert "NOSPACE" in apusctl(cluster, "alarm", "list")
         assert "database space exceeded" in apusctl(cluster, "put", "other", "", fails=True)
