@@ -61,7 +61,7 @@ final class ConcurrencyCall: CallObserver {
     let member = pipeline.member
     guard member.now >= nextRetryAt, exchange(&mustRetry, with: false) else { return }
     nextRetryAt = member.now + member.settings.electionTimeout
-    advance(.retry(sparesFront: !member.allMembersStampLocks))
+    advance(.retry(sparesFront: !member.allMembersRunApus))
   }
 
   func ended() {
@@ -194,10 +194,10 @@ final class ConcurrencyCall: CallObserver {
   private func cleanUp(_ kind: InternalRequestEnvelope.Kind, _ request: some SwiftProtobuf.Message)
   {
     let caller = pipeline.member.storeStatus.auth.isEnabled ? pipeline.callers.root : .anonymous
-    // An older member grants a lock without writing its key again, and the client may soon get it
+    // An etcd member grants a lock without writing its key again, and the client may soon get it
     // there. So a clean-up that cannot go at once fails, and its retries spare the front of the queue.
     let member = pipeline.member
-    let sendBy = member.allMembersStampLocks ? .never : member.now + member.settings.tickInterval
+    let sendBy = member.allMembersRunApus ? .never : member.now + member.settings.tickInterval
     do {
       try pipeline.writes.propose(
         kind, try request.serializedBytes(), caller: caller, sendBy: sendBy

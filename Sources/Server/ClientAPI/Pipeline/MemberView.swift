@@ -39,8 +39,9 @@ final class MemberView {
   /// When this member became leader, if it is.
   private var electedAt: Instant?
   var links = LinkTimes()
-  /// False unless every member is known to follow the rules of ``AcquireMachine``.
-  var allMembersStampLocks = true
+  /// False while a member may run etcd, which neither follows the rules of ``AcquireMachine`` nor
+  /// enforces quotas.
+  var allMembersRunApus = true
 
   var ids: RequestIDGenerator
 

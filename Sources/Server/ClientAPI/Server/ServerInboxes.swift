@@ -36,7 +36,7 @@ public struct ServerInboxes: Sendable {
     case .forwarded, .renewals, .relayed, .promote, .changeMembership, .propose, .proposeAsRoot,
       .proposeWithLegacy, .read:
       inboxes[0].send(input)
-    case .softState, .linkChanged, .spaceAlarmSettled, .tokensCountFromEntry, .allMembersStampLocks,
+    case .softState, .linkChanged, .spaceAlarmSettled, .tokensCountFromEntry, .allMembersRunApus,
       .linksCongested, .tick, .wake, .serve, .shutdown:
       for inbox in inboxes { inbox.send(input) }
     }

@@ -45,8 +45,8 @@ public enum ServerInput: Sendable {
   /// Whether the cluster has a member of etcd 3.5.0 to 3.5.2, which numbers auth tokens
   /// differently.
   case tokensCountFromEntry(Bool)
-  /// Whether every member is known to write a lock's key again when a call adopts it.
-  case allMembersStampLocks(Bool)
+  /// Whether every member is known to run Apus.
+  case allMembersRunApus(Bool)
   case propose(
     InternalRequestEnvelope.Kind, Bytes, @Sendable (StoreReply.Outcome) -> Void)
   /// A change of users or roles that the member makes by itself.

@@ -268,7 +268,7 @@ final class Services {
     case .linksCongested(let are): pipeline.writes.queue.window.areLinksCongested = are
     case .spaceAlarmSettled: pipeline.space.alarmSettled()
     case .worked(let id, let worker, let result): passwords.finished(id, by: worker, result)
-    case .allMembersStampLocks(let isKnown): pipeline.member.allMembersStampLocks = isKnown
+    case .allMembersRunApus(let isKnown): pipeline.member.allMembersRunApus = isKnown
     case .tokensCountFromEntry(let areThere): logins.countsFromEntry = areThere
     case .propose(let kind, let payload, let done): propose(kind, payload, as: .anonymous, done)
     case .proposeAsRoot(let kind, let payload, let done):

@@ -74,7 +74,7 @@ final class QuotaRequest {
     try member.storeStatus.auth.checkTxn(caller, txn, nil)
     guard txn.mayChangeQuotas else { return }
     try member.quotas.table.checkDefinitions(in: txn, by: caller, member.storeStatus.auth)
-    if !member.allMembersStampLocks, member.quotas.table.addsLeaseLimit(txn) {
+    if !member.allMembersRunApus, member.quotas.table.addsLeaseLimit(txn) {
       throw EtcdError(
         .failedPrecondition,
         "apus: a limit on leases needs all members to be reachable and to run Apus, because etcd "

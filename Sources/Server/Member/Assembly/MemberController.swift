@@ -97,7 +97,7 @@ actor MemberController: InboxActor {
 
   private func tellWhetherAllRunApus() {
     let allRunApus = protocols.peerGuard.assumeIsolated { $0.allPeersRunApus }
-    if allRunApus != toldAllRunApus { servers.send(.allMembersStampLocks(allRunApus)) }
+    if allRunApus != toldAllRunApus { servers.send(.allMembersRunApus(allRunApus)) }
     toldAllRunApus = allRunApus
   }
 

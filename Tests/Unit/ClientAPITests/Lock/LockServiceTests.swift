@@ -101,7 +101,7 @@ import Testing
   }
 
   @Test func besideOlderMembersALateCleanUpSparesTheFront() throws {
-    server.receive(.allMembersStampLocks(false))
+    server.receive(.allMembersRunApus(false))
     let rpc = try lock().rpc
     _ = try waitInLine()
     server.cancel(rpc)
