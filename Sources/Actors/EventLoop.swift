@@ -150,9 +150,15 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     owner.store(0, ordering: .relaxed)
   }
 
+  /// Closes all sockets, timers and signal sources, but keeps the loop running. Loop thread only.
+  public func closeAll() {
+    preconditionOnLoop()
+    for (_, resource) in resources.sorted(by: { $0.key < $1.key }) { resource.loopWillClose() }
+  }
+
   private func closeResources() {
     let last = lastResource
-    for (_, resource) in resources.sorted(by: { $0.key < $1.key }) { resource.loopWillClose() }
+    closeAll()
     // Close callbacks run here, and the work that they leave behind. What that work opens is left to
     // the next round, because it may not close by itself before a timeout.
     var isClosing: Bool { resources.keys.contains { $0 <= last } }
