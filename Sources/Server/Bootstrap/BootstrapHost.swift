@@ -3,7 +3,7 @@ package import ApusBase
 package import ApusDataDirectory
 package import ApusIntegrity
 
-/// The disk of a process that runs a ``MemberStart``.
+/// The disk of a process that runs a ``StartPlanner``.
 package protocol BootstrapHost: Sendable {
   /// - Throws: if the directory has a problem that a rejoin does not solve.
   func examine() throws -> DirectoryState
@@ -30,7 +30,7 @@ package protocol BootstrapHost: Sendable {
 
 /// Shows peers and operators that a process waits for its admission.
 package protocol ApplicantDisplay: Sendable {
-  func open(for start: MemberStart, because cause: RejoinCause?) throws
+  func open(for start: StartPlanner, because cause: RejoinCause?) throws
   /// - Parameter silent: the peer URLs that did not respond.
   func show(_ obstacle: Obstacle?, silent: [String])
 }

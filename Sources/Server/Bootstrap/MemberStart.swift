@@ -1,130 +1,92 @@
-package import ApusAutopilot
-package import ApusBase
+import ApusActors
+import ApusAutopilot
+import ApusBase
 package import ApusConfiguration
 import ApusDataDirectory
-import ApusIntegrity
+package import ApusIntegrity
+import ApusObservability
 package import ApusPeerTransport
-import StoreActor
+package import ApusStorage
 
 /// Takes a process from its flags and its data directory to a place in a cluster.
-package actor MemberStart: ProtocolActor {
-  /// What the ``StorageLoader`` is to do.
-  package enum Plan: Sendable {
-    case restart
-    case found(InitialIdentities)
-    case join(ExistingCluster)
+package enum MemberStart {
+  package enum Outcome: Sendable {
+    /// The configuration has `--force-new-cluster` only if this start has carried it out.
+    case member(MemberStorage, MemberConfiguration)
+    case standby(Damage)
+    /// The program must restart itself.
+    case again(RestartReason)
   }
 
-  /// What the backup target has against a new cluster with these peer URLs, and with this ID unless
-  /// that is random. It does not block, and returns ``Obstacle/founders`` while it begins to find out.
-  package typealias BackupCheck = @Sendable (ClusterID?, _ peerURLs: [String]) -> Obstacle?
+  /// Blocks the loop while it works on files, so nothing else may depend on that loop.
+  ///
+  /// - Parameters:
+  ///   - restart: nil if an operator or a supervisor has started the process.
+  ///   - failed: called if the store fails later, on any thread.
+  /// - Throws: ``StartPlanner/Removed``, or the reason why the member cannot start.
+  package static func run(
+    _ flags: MemberConfiguration, after restart: RestartReason?, backup: StartPlanner.BackupCheck?,
+    display: any ApplicantDisplay, runtime: LoopRuntime,
+    failed: @escaping @Sendable (BackendError) -> Never
+  ) async throws -> Outcome {
+    let forceFlag = try await ForceFlag(flags, after: restart, runtime)
+    var configuration = flags
+    configuration.forceNewCluster = forceFlag == .applies
+    do {
+      // A founder that registers and then cannot start would keep its place in the registry.
+      if configuration.registry != nil { try requirePorts(of: configuration, on: runtime.loop) }
 
-  /// The process has the files of a member that an operator has removed, and must end.
-  package struct Removed: Error {}
-
-  /// As long as etcd waits for the other founders (`BootstrapTimeoutEffective`).
-  private static let foundersTimeout: Duration = .seconds(1)
-
-  package nonisolated let runtime: any ProtocolRuntime
-  private let configuration: MemberConfiguration
-  private let settings: AutopilotSettings
-  private let disk: any BootstrapHost
-  private let backup: BackupCheck?
-  /// Set while a process with `--membership=auto` waits for its admission.
-  package private(set) var application: AutomaticStart?
-
-  package init(
-    _ configuration: MemberConfiguration, _ settings: AutopilotSettings, disk: any BootstrapHost,
-    backup: BackupCheck? = nil, runtime: any ProtocolRuntime
-  ) {
-    self.runtime = runtime
-    self.configuration = configuration
-    self.settings = settings
-    self.disk = disk
-    self.backup = backup
-  }
-
-  /// - Parameter observed: what the member found out just before it restarted itself.
-  /// - Returns: nil if the directory has changed meanwhile, so that the process must begin again.
-  /// - Throws: ``Removed``, or the reason why the member cannot start.
-  package func run(observed: RejoinCause?, display: any ApplicantDisplay) async throws -> Plan? {
-    if try disk.isContradicted, !configuration.forceNewCluster,
-      try await Kinship(disk.readCopy(), configuration)
-        .isStillOutvoted(timeout: settings.pollTimeout, runtime)
-    {
-      throw Damage.otherHistory
-    }
-    if settings.isAutomatic { return try await apply(observed: observed, display) }
-    switch try disk.examine() {
-    case .whole: return .restart
-    case .incomplete(let reason): throw StorageError(reason, isLoss: true)
-    case .empty where settings.mayFound: return .found(try await found())
-    case .empty:
-      let flags = try InitialClusterSource(configuration: configuration, log: log).expected()
-      return .join(try await ExistingCluster.find(flags, runtime))
-    }
-  }
-
-  /// A running member has sent a Raft request to this process.
-  package func called(byMemberAt urls: [String]) {
-    application?.called(byMemberAt: urls, now: runtime.now)
-  }
-
-  /// A member that starts under its old ID after losing its data could vote twice in one term. The
-  /// ``PeerGuard`` asks the peers that are not running yet.
-  private func found() async throws -> InitialIdentities {
-    let founders = try await InitialClusterSource(configuration: configuration, log: log)
-      .newCluster(runtime)
-    let urls = founders.members.filter { $0.id != founders.localID }.flatMap(\.peerURLs)
-    while true {
-      let obstacle = backup?(
-        founders.clusterID, founders.members.flatMap(\.peerURLs).map(\.description))
-      let peers = try await runtime.survey(urls.map(\.description), timeout: Self.foundersTimeout)
-      if peers.contains(where: { $0.hasSeenRun(of: founders.localID) }) {
-        throw StorageError(RejoinCause.earlierRun(of: founders.localID).reason)
+      let loader = StorageLoader(configuration: configuration, runtime: runtime, failed: failed)
+      let disk = MemberDisk(loader, isWALDamaged: restart?.rejoinCause?.isDamage == true)
+      let planner = StartPlanner(
+        configuration, AutopilotSettings(configuration), disk: disk, backup: backup,
+        runtime: runtime)
+      guard let plan = try await planner.run(observed: restart?.rejoinCause, display: display)
+      else {
+        runtime.log.named("autopilot").info("examining the data directory again")
+        return .again(forceFlag == .applies ? .repeatForcedStart : .resume)
       }
-      // A late founder gets the history from the others, who may have begun the backup by now.
-      let isLate = peers.contains { peer in
-        peer.cluster == founders.clusterID
-          && (peer.history?.leader ?? 0 != 0 || peer.members.contains { !$0.clientURLs.isEmpty })
+      try await closeDisplay(on: runtime)
+
+      let directory = try disk.takeDirectory() ?? loader.prepare()
+      if case .restart = plan {
+        runtime.log.info("server has already been initialized")
+        if directory.needsConversion || forceFlag == .applies {
+          try requirePorts(of: configuration, on: runtime.loop)
+        }
       }
-      guard let obstacle, !isLate else { return founders }
-      if obstacle == .backupHistory { throw StorageError(obstacle.explanation) }
-      try await runtime.sleep(for: settings.pollInterval)
+      let storage = try await loader.load(plan, from: directory)
+      try configuration.directory.forgetApplication()
+      forceFlag.updateMark(configuration, storage.start)
+      return .member(storage, configuration)
+    } catch {
+      guard let damage = Damage(atStart: error, configuration) else { throw error }
+      return .standby(damage)
     }
   }
 
-  /// Exchanges reports with the other members in rounds, until the process may found or join.
-  private func apply(observed: RejoinCause?, _ display: any ApplicantDisplay) async throws -> Plan?
+  /// Opens and closes all ports, so that a start that must fail does so before it changes the data.
+  private static func requirePorts(of configuration: MemberConfiguration, on loop: EventLoop) throws
   {
-    application = try AutomaticStart(
-      settings: settings, observed: observed, isForced: configuration.forceNewCluster,
-      mayRepair: configuration.repairAttemptsPerHour > 0, host: disk, backup: backup,
-      seed: runtime.random())
-    let (cause, timeout) = (application?.cause, settings.pollTimeout)
-    if application != nil { try display.open(for: self, because: cause) }
-    while let urls = application?.beginRound(now: runtime.now), let request = application?.report {
-      let responses = Dictionary(
-        uniqueKeysWithValues: try await urls.concurrentCompactMap { [runtime] url in
-          try await runtime.exchange(request, with: url, timeout: timeout).map { (url, $0) }
-        })
-      let members = cause == nil ? [] : urls.filter { responses[$0]?.member != nil }
-      let peers = try await runtime.survey(members, timeout: timeout)
-      switch try application?.endRound(responses: responses, peers: peers, now: runtime.now) {
-      case .examineAgain, nil: return nil
-      case .removed: throw Removed()
-      case .wait(let obstacle): display.show(obstacle, silent: urls.filter { responses[$0] == nil })
-      case .admitted(let admission):
-        display.show(nil, silent: [])
-        if admission.isFounder { return .found(try admission.founders()) }
-        var cluster = ExistingCluster(
-          id: admission.view.cluster, local: admission.id,
-          members: admission.view.members.map(\.record), everAdded: admission.view.everAdded)
-        try await cluster.checkVersions(isAdmitted: true, timeout: timeout, runtime)
-        return .join(cluster)
+    defer { loop.closeAll() }
+    let reusesPorts = configuration.socketReusePort
+    for (urls, reusePort) in [
+      (configuration.listenClientURLs, reusesPorts),
+      (configuration.listenClientHTTPURLs, reusesPorts),
+      (configuration.listenMetricsURLs, false), (configuration.listenPeerURLs, false),
+    ] {
+      for address in urls.listenAddresses {
+        _ = try Listener.listen(
+          on: address, loop: loop, options: .init(reusePort: reusePort), onAccept: { $0.close() })
       }
-      try await runtime.sleep(for: settings.pollInterval)
     }
-    return .restart
+  }
+
+  /// Closes the ports and signal handlers of the ``ApplicantDisplay``, which a blocked loop could not
+  /// serve.
+  private static func closeDisplay(on runtime: LoopRuntime) async throws {
+    // Without another iteration of the loop, a signal that has just been caught would be lost.
+    try await runtime.sleep(for: .zero)
+    runtime.loop.closeAll()
   }
 }

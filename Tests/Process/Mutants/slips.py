@@ -10,7 +10,8 @@ from collections.abc import Iterator
 GUARDING_CODE = [
     "RaftActor/Core", "RaftActor/WAL", "RaftActor/LogWriter.swift", "StoreActor/Auth", "StoreActor/Lease", "StoreActor/MVCC",
     "StoreActor/State", "Server/Storage", "Server/DataDirectory", "Server/Integrity", "Server/Bootstrap/Rejoining",
-    "Server/Bootstrap/Loading/StorageLoader.swift", "Server/Backup/Archiver/SnapshotUpload.swift",
+    "Server/Bootstrap/Loading/StorageLoader.swift", "Server/Bootstrap/Loading/StorageLoader+Force.swift",
+    "Server/Backup/Archiver/SnapshotUpload.swift",
     "Server/Backup/Format", "Server/Backup/Replay", "Server/Backup/Targets/Folder", "Server/ClientAPI/Auth",
     "Server/PeerTransport/Snapshots", "Support/Base/Files", "Support/TLS/Engine/ChainVerifier.swift", "Tools/SnapshotCommands",
     "Tools/apusctl/Commands/SnapshotCommand.swift"]

@@ -17,7 +17,7 @@ package struct InitialClusterSource: Sendable {
 
   /// The configuration with all members of a running cluster in it.
   /// - Throws: ``ConfigurationError`` in etcd's words.
-  package func expected() throws(ConfigurationError) -> MemberConfiguration {
+  func expected() throws(ConfigurationError) -> MemberConfiguration {
     guard configuration.registry == nil else {
       throw ConfigurationError(
         "v3 discovery only founds clusters; to join one, replace the --discovery-* flags with the "

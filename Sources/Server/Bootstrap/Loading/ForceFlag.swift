@@ -8,9 +8,17 @@ package import ApusPeerTransport
 import RaftActor
 import StoreActor
 
-/// `--force-new-cluster` is easily left in place, and would then split the cluster at the next
-/// reboot. So it is carried out unless it was provably left over.
-package enum ForceFlag {
+/// Whether a start carries out `--force-new-cluster`.
+///
+/// The flag is easily left in place, and would then split the cluster at the next reboot. So it is
+/// ignored if it was provably left over.
+package enum ForceFlag: Sendable {
+  case absent
+  case applies
+  case leftOver
+  /// The program has restarted itself, and the flag was meant for its first run.
+  case spent
+
   /// What a start with the flag records. A start without the flag deletes it.
   package struct Mark: Codable, Sendable {
     fileprivate var peerURLs: [String] = []
@@ -20,7 +28,7 @@ package enum ForceFlag {
     private var revisionBump: Int64?
 
     /// Stands for a mark whose file is empty or cannot be decoded.
-    package init() {}
+    fileprivate init() {}
 
     package init(_ configuration: MemberConfiguration, _ start: StartingPoint) {
       (peerURLs, lineage) = (configuration.sortedPeerURLs, start.committed)
@@ -31,6 +39,43 @@ package enum ForceFlag {
     func hasRaisedRevision(in current: Lineage) -> Bool {
       revisionBump ?? 0 > 0 && current.coverage(of: lineage) == .complete
     }
+  }
+
+  init(
+    _ configuration: MemberConfiguration, after restart: RestartReason?,
+    _ runtime: any ProtocolRuntime
+  ) async throws {
+    switch restart {
+    case _ where !configuration.forceNewCluster: self = .absent
+    case .resume, .rejoin, .standby: self = .spent
+    case nil, .repeatForcedStart:
+      self = try await Self.isLeftOver(configuration, runtime) ? .leftOver : .applies
+    }
+  }
+
+  /// A full disk does not prevent the start, so errors are ignored.
+  func updateMark(_ configuration: MemberConfiguration, _ start: StartingPoint) {
+    let mark = configuration.directory.forceMark
+    switch self {
+    case .absent: try? mark.remove()
+    // A first attempt that was ignored leaves no mark, so that the operator can repeat it.
+    case .leftOver where (try? mark.exists) != true: break
+    case .applies, .leftOver, .spent: try? mark.write(Mark(configuration, start))
+    }
+  }
+
+  private static func isLeftOver(
+    _ configuration: MemberConfiguration, _ runtime: any ProtocolRuntime
+  ) async throws -> Bool {
+    let (mark, failedReads) = (configuration.directory.forceMark, FailedReads.count)
+    let copy = try DataCopy(reading: configuration.directory, consultsSnapshots: true)
+    guard !copy.peers.isEmpty else {
+      if !copy.members.isEmpty || FailedReads.count == failedReads { return false }
+      // A member that cannot read who its peers are would split their cluster.
+      throw StorageError("the list of members cannot be read; check the device")
+    }
+    return try await isLeftOver(
+      configuration, on: copy, mark: mark.exists ? mark.read() ?? Mark() : nil, runtime)
   }
 
   package static func isLeftOver(
@@ -73,5 +118,5 @@ extension MemberConfiguration {
 }
 
 extension MemberDirectory {
-  package var forceMark: StateFile<ForceFlag.Mark> { StateFile(member + "/forced") }
+  var forceMark: StateFile<ForceFlag.Mark> { StateFile(member + "/forced") }
 }

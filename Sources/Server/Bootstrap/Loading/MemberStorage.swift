@@ -6,7 +6,7 @@ package import StoreActor
 import Synchronization
 
 /// What a member has on disk when it starts: its identity, its log and its store.
-package struct MemberStorage {
+package struct MemberStorage: Sendable {
   package let member: MemberID
   package let cluster: ClusterID
   package let log: Handover<WriteAheadLog>

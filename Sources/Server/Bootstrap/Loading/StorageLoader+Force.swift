@@ -9,20 +9,42 @@ import StoreActor
 // What `--force-new-cluster` writes.
 
 extension StorageLoader {
-  typealias Machine = StateMachine<DiskRecords>
+  /// Makes this member the only one of its cluster, and returns the store with which it continues.
+  func forceNewClusterIfAsked(
+    _ machine: consuming sending Machine, _ contents: inout Contents, _ wal: WriteAheadLog
+  ) throws -> sending Machine {
+    guard configuration.forceNewCluster, !contents.isNew else { return machine }
+    let (forced, raisesRevision) = try planForcedStart(machine, contents)
+    contents.hardState = forced.hardState
+    guard raisesRevision else {
+      wal.append(hardState: forced.hardState, entries: forced.appended)
+      try wal.flush(sync: true)
+      contents.entries = forced.kept + forced.appended
+      return machine
+    }
+    // Without a tie, a store that is ahead of its WAL can look like that of another cluster.
+    contents.tie = try WALTie.renew(in: wal, previous: contents.tie, origin: contents.tie?.origin)
+    machine.setWALTie(contents.tie?.encoded)
+    contents.base = try raiseRevision(forced, of: consume machine, in: contents.backend)
+    wal.append(snapshot: contents.base)
+    wal.append(hardState: forced.hardState, entries: [])
+    try wal.flush(sync: true)
+    contents.entries = []
+    return try loadStore(contents)
+  }
 
   /// - Returns: also whether the revision is to be raised. A start that merely finds the flags still
   ///   set has lost no writes, and would only make all watchers start over.
-  func planForcedStart(
-    _ machine: Machine, hardState: HardState, base: SnapshotMetadata, entries: [Entry]
-  ) throws -> (forced: ForcedCluster, raisesRevision: Bool) {
-    let member = machine.settings.member
+  private func planForcedStart(_ machine: Machine, _ contents: Contents) throws
+    -> (forced: ForcedCluster, raisesRevision: Bool)
+  {
+    let (member, hardState, entries) = (contents.owner.nodeID, contents.hardState, contents.entries)
     func plan(beginsTerm: Bool) throws -> ForcedCluster {
       try ForcedCluster(
         member: member, name: configuration.name,
         advertised: configuration.advertisePeerURLs.map(\.description),
-        membership: machine.membership, applied: machine.applied, hardState: hardState, base: base,
-        entries: entries, beginsTerm: beginsTerm)
+        membership: machine.membership, applied: machine.applied, hardState: hardState,
+        base: contents.base, entries: entries, beginsTerm: beginsTerm)
     }
     var forced = try plan(beginsTerm: false)
     var raisesRevision = configuration.forcedRevisionBump > 0
@@ -49,7 +71,7 @@ extension StorageLoader {
   /// One commit of the store removes the peers and raises the revision. After a crash that follows
   /// it, the store is ahead of the WAL, which only another forced start accepts.
   /// - Returns: the new beginning of the log, which the WAL is to record.
-  func raiseRevision(
+  private func raiseRevision(
     _ forced: ForcedCluster, of machine: consuming Machine, in backend: Backend
   ) throws -> SnapshotMetadata {
     try machine.replay(forced.kept + forced.appended)

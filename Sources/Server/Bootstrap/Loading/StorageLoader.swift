@@ -1,41 +1,43 @@
-import ApusActors
 import ApusBase
 import ApusCompatibility
-package import ApusConfiguration
-package import ApusDataDirectory
+import ApusConfiguration
+import ApusDataDirectory
 import ApusIntegrity
-package import ApusObservability
-package import ApusPeerTransport
-package import ApusStorage
+import ApusObservability
+import ApusPeerTransport
+import ApusStorage
 import RaftActor
 import StoreActor
 
-extension WALRecovered {
-  /// Whether the WAL holds nothing but its owner.
-  fileprivate var isUntouched: Bool {
-    entries.isEmpty && snapshot.index == 0 && hardState == HardState()
-  }
-}
-
 /// Builds a member's state from its ``DataDirectory``.
-package struct StorageLoader: Sendable {
+struct StorageLoader: Sendable {
+  typealias Machine = StateMachine<DiskRecords>
+
+  /// What the open files hold. The defaults describe a WAL that has just been created.
+  struct Contents: Sendable {
+    let owner: WALMetadata
+    let backend: Backend
+    var hardState = HardState()
+    var base = SnapshotMetadata()
+    var entries: [Entry] = []
+    var tie: WALTie?
+    var isNew = true
+    /// See `WALRecovered.isAtFounding`.
+    var isAtFounding = false
+    var joining: ExistingCluster?
+  }
+
+  /// Between two checkpoints of a lease, as in etcd.
+  private static let leaseCheckpointInterval: Duration = .seconds(300)
+
   let configuration: MemberConfiguration
-  let log: EtcdLogger
-  let dialing: PeerDialer
+  let runtime: any ProtocolRuntime
   let failed: @Sendable (BackendError) -> Never
 
-  package init(
-    configuration: MemberConfiguration, log: EtcdLogger, dialing: PeerDialer,
-    failed: @escaping @Sendable (BackendError) -> Never
-  ) {
-    self.configuration = configuration
-    self.log = log
-    self.dialing = dialing
-    self.failed = failed
-  }
+  var log: EtcdLogger { runtime.log }
 
   /// - Throws: ``StorageError`` if the member must not start from its directory.
-  package func prepare() throws -> DataDirectory {
+  func prepare() throws -> DataDirectory {
     let start = Intent.start(
       isForced: configuration.forceNewCluster, keepsWayBack: configuration.wayBack.target != .off,
       mayRebuild: configuration.repair.attemptsPerHour > 0)
@@ -56,101 +58,124 @@ package struct StorageLoader: Sendable {
     return options
   }
 
-  /// A store of etcd does not say which patch the other members run. But this member must apply the
-  /// entries that it has missed as they did, before it can record their release in the log.
-  private func ruleOfEtcdPeers(of member: MemberID, _ membership: Membership) throws
-    -> RecordedRule?
+  func load(_ plan: StartPlanner.Plan, from directory: DataDirectory) async throws -> MemberStorage
   {
-    guard membership.versions.rule == nil, membership.versions.oldestEtcd != nil,
-      membership.members.count > 1
-    else { return nil }
-    let (members, timeout) = (membership.members, configuration.electionTimeout)
-    let pages = try LoopRuntime.run(dialing: dialing, log: log) {
-      try await $0.versionPages(of: members, but: member, timeout: timeout)
+    var (wal, contents) = try await open(plan, in: directory)
+    let (owner, backend) = (contents.owner, contents.backend)
+    wal.places = backend.entryPlaces
+    try defragmentIfDue(backend)
+
+    let stored = try loadStore(contents)
+    if let hash = hashToCompare(of: stored, contents) {
+      try await InitialCorruptCheck.run(
+        hash, of: owner, peers: stored.membership.members.map(\.peer),
+        timeout: configuration.requestTimeout, runtime)
     }
-    let etcd = pages.compactMap(VersionAnswer.init(page:)).filter(\.isEtcd)
-    return RecordedRule(assumedFrom: etcd.map(\.server))
+    var machine = try forceNewClusterIfAsked(consume stored, &contents, wal)
+    // Only now, because the previous release must still be able to start after a failure above.
+    try backend.upgradeFormat(log: log)
+    try machine.kv.store.buffers.renew()
+
+    let membership = machine.membership
+    machine.assume(try await assumedRule(contents, membership))
+    warnOfMissingLeases(machine.lessor.missingLeases.sorted())
+    let confState = membership.confState(applied: machine.applied, entries: contents.entries)
+    let start = try startingPoint(of: machine, contents, confState)
+
+    let origin = start.founding?.fingerprint ?? contents.tie?.origin
+    let tie = try WALTie.renew(in: wal, previous: contents.tie, origin: origin)
+    machine.setWALTie(tie?.encoded)
+    if let tie, tie.origin != contents.tie?.origin {
+      // Once the member has followed a leader, its origin cannot be computed again after a crash.
+      try commit(tie, to: backend)
+      try machine.kv.store.buffers.renew()
+    }
+
+    let (applied, revision) = (machine.applied, machine.kv.currentRevision)
+    return MemberStorage(
+      member: owner.nodeID, cluster: owner.clusterID, log: Handover(wal), backend: backend,
+      machine: Handover(machine), applied: applied, revision: revision, membership: membership,
+      hardState: contents.hardState, base: contents.base, entries: contents.entries,
+      confState: confState, isNew: contents.isNew, start: start, origin: origin)
   }
 
-  // MARK: - Start
+  // MARK: - Opening the files
 
-  package func load(_ plan: MemberStart.Plan, from directory: DataDirectory) throws -> MemberStorage
+  private func open(_ plan: StartPlanner.Plan, in directory: DataDirectory) async throws
+    -> sending (WriteAheadLog, Contents)
   {
     switch plan {
-    case .restart: return try restart(directory)
+    case .restart: return try await reopen(directory)
     case _ where !directory.isEmpty:
       throw StorageError(
         "data was put into \(directory.layout.path) while the member was joining; start the member "
           + "again to use that data")
-    case .join(let cluster): return try join(cluster, in: directory)
-    case .found(let identities):
-      self.log.info("bootstrapping cluster", ("members", identities.members.map(\.id.hex)))
-      let log = try WriteAheadLog.create(
-        directory: directory.layout.wal,
-        metadata: WALMetadata(nodeID: identities.localID, clusterID: identities.clusterID))
-      return try bootstrap(identities, log: log, backend: try directory.store(options: options))
+    case .join(let cluster):
+      log.info(
+        "joining a running cluster", ("cluster-id", cluster.id.hex),
+        ("members", cluster.members.map(\.id.hex)))
+      // The membership stays empty, which keeps the member from voting before it knows the others.
+      let owner = WALMetadata(nodeID: cluster.local, clusterID: cluster.id)
+      let backend = try directory.store(options: options)
+      let wal = try WriteAheadLog.create(directory: directory.layout.wal, metadata: owner)
+      return (wal, Contents(owner: owner, backend: backend, joining: cluster))
+    case .found(let founders):
+      log.info("bootstrapping cluster", ("members", founders.members.map(\.id.hex)))
+      let owner = WALMetadata(nodeID: founders.localID, clusterID: founders.clusterID)
+      let wal = try WriteAheadLog.create(directory: directory.layout.wal, metadata: owner)
+      let contents = try found(founders, in: wal, directory.store(options: options))
+      return (wal, contents)
     }
   }
 
-  /// The first start of a member of a new cluster: every member writes the same first entries.
-  private func bootstrap(
-    _ identities: InitialIdentities, log: sending WriteAheadLog, backend: Backend
-  ) throws -> MemberStorage {
-    let entries = identities.entries
-    let hardState = HardState(term: Term.founding, vote: 0, commit: LogIndex(entries.count))
-    log.append(hardState: hardState, entries: entries)
-    try log.flush(sync: true)
-    return try assemble(
-      log: log, backend: backend, hardState: hardState, entries: entries, isAtFounding: true)
-  }
-
-  /// The first start of a member of a running cluster: its log is empty, and so is its membership,
-  /// which keeps it from voting before it has learnt who the others are.
-  private func join(_ cluster: ExistingCluster, in directory: DataDirectory) throws -> MemberStorage
+  private func reopen(_ directory: DataDirectory) async throws -> sending (WriteAheadLog, Contents)
   {
-    self.log.info(
-      "joining a running cluster", ("cluster-id", cluster.id.hex),
-      ("members", cluster.members.map(\.id.hex)))
-    let backend = try directory.store(options: options)
-    let log = try WriteAheadLog.create(
-      directory: directory.layout.wal,
-      metadata: WALMetadata(nodeID: cluster.local, clusterID: cluster.id))
-    return try assemble(log: log, backend: backend, joining: cluster)
-  }
-
-  /// Every later start: the WAL says who this member is and where it was.
-  private func restart(_ directory: DataDirectory) throws -> MemberStorage {
-    try Damage.requireNoDivergence(configuration, log: self.log)
-    let isForced = configuration.forceNewCluster
-    let (log, recovered, backend) = try directory.open(options: options, log: self.log)
+    try Damage.requireNoDivergence(configuration, log: log)
+    let (wal, recovered, backend) = try directory.open(options: options, log: log)
     if configuration.initialClusterState == .new, recovered.isUntouched {
       // The first start was interrupted between creating the WAL and writing its first entries.
-      let source = InitialClusterSource(configuration: configuration, log: self.log)
-      let identities = try LoopRuntime.run(dialing: dialing, log: self.log) {
-        try await source.newCluster($0)
-      }
-      if identities.localID == recovered.metadata.nodeID {
-        return try bootstrap(identities, log: log, backend: backend)
+      let founders = try await InitialClusterSource(configuration: configuration, log: log)
+        .newCluster(runtime)
+      if founders.localID == recovered.metadata.nodeID {
+        let contents = try found(founders, in: wal, backend)
+        return (wal, contents)
       }
     }
-    return try assemble(
-      log: log, backend: backend, hardState: recovered.hardState, base: recovered.snapshot,
-      entries: recovered.entries, isNew: false,
-      isAtFounding: recovered.isAtFounding && !isForced, previous: directory.tie)
+    let contents = Contents(
+      owner: wal.metadata, backend: backend, hardState: recovered.hardState,
+      base: recovered.snapshot, entries: recovered.entries, tie: directory.tie, isNew: false,
+      isAtFounding: recovered.isAtFounding && !configuration.forceNewCluster)
+    return (wal, contents)
   }
 
+  /// Writes the first entries of a new cluster, which are the same on all founders.
+  private func found(_ founders: InitialIdentities, in wal: WriteAheadLog, _ backend: Backend)
+    throws
+    -> Contents
+  {
+    let entries = founders.entries
+    let hardState = HardState(term: Term.founding, vote: 0, commit: LogIndex(entries.count))
+    wal.append(hardState: hardState, entries: entries)
+    try wal.flush(sync: true)
+    return Contents(
+      owner: wal.metadata, backend: backend, hardState: hardState, entries: entries,
+      isAtFounding: true)
+  }
+
+  // MARK: - The other steps, in their order
+
   /// Defragments the store if its free space reaches the threshold (`--bootstrap-defrag-...`).
-  private func defragmentAtStart(_ backend: Backend) throws {
+  private func defragmentIfDue(_ backend: Backend) throws {
     let threshold = configuration.bootstrapDefragBytes
     let free = backend.sizeBytes - backend.sizeInUseBytes
     guard threshold > 0 else { return }
     guard free >= threshold else {
-      return self.log.info(
+      return log.info(
         "Skipping defragmentation", ("current-db-size-bytes", backend.sizeBytes),
         ("current-db-size-in-use-bytes", backend.sizeInUseBytes),
         ("bootstrap-defrag-threshold-bytes", threshold))
     }
-    self.log.info(
+    log.info(
       "defragmenting at start", ("path", backend.directory), ("size-bytes", backend.sizeBytes),
       ("size-in-use-bytes", backend.sizeInUseBytes), ("threshold-bytes", threshold))
     let start = Instant.now
@@ -158,112 +183,89 @@ package struct StorageLoader: Sendable {
     try backend.beginDefragment()
     while try !backend.continueDefragment(maxBytes: Backend.copySliceBytes) {}
     try backend.finishDefragment()
-    self.log.info(
+    log.info(
       "finished defragmenting directory", ("path", backend.directory),
       ("current-db-size-bytes", backend.sizeBytes),
       ("took", Instant.now - start))
   }
 
-  /// Between two checkpoints of a lease, as in etcd.
-  private static let leaseCheckpointInterval: Duration = .seconds(300)
-
-  private func assemble(
-    log: sending WriteAheadLog, backend: Backend, hardState: HardState = HardState(),
-    base: SnapshotMetadata = SnapshotMetadata(), entries: [Entry] = [], isNew: Bool = true,
-    isAtFounding: Bool = false, previous: WALTie? = nil, joining: ExistingCluster? = nil
-  ) throws -> MemberStorage {
-    let owner = log.metadata
-    let (member, cluster) = (owner.nodeID, owner.clusterID)
-    log.places = backend.entryPlaces
-    try defragmentAtStart(backend)
-    let electionTimeout = configuration.electionTimeout
+  func loadStore(_ contents: Contents) throws -> sending Machine {
     let lessor = Lessor(
-      ttlMin: Lessor.ttlMin(electionTimeout: electionTimeout),
+      ttlMin: Lessor.ttlMin(electionTimeout: configuration.electionTimeout),
       retryPeriod: configuration.requestTimeout,
       checkpointInterval: configuration.featureGates.isEnabled(.leaseCheckpoint)
         ? Self.leaseCheckpointInterval : nil)
     let settings = Machine.Settings(
-      member: member, cluster: cluster, maxLearners: configuration.maxLearners,
-      everAdded: joining?.everAdded)
-    var machine = try StoreLoader.load(
-      backend: backend, settings: settings, lessor: lessor, position: base, failed: failed)
+      member: contents.owner.nodeID, cluster: contents.owner.clusterID,
+      maxLearners: configuration.maxLearners, everAdded: contents.joining?.everAdded)
+    return try StoreLoader.load(
+      backend: contents.backend, settings: settings, lessor: lessor, position: contents.base,
+      failed: failed)
+  }
+
+  /// Nil if this start makes no ``InitialCorruptCheck``.
+  private func hashToCompare(of machine: Machine, _ contents: Contents) -> KeyValueHash? {
+    guard !contents.isNew, !configuration.forceNewCluster,
+      configuration.featureGates.isEnabled(.initialCorruptCheck)
+    else { return nil }
     // A store with a damaged value has no hash, and reports that once it runs.
-    if !isNew, !configuration.forceNewCluster,
-      configuration.featureGates.isEnabled(.initialCorruptCheck),
-      let hash = try? machine.kv.hashKV(0, job: .hashingHistory(of: backend))
-    {
-      let (peers, timeout) = (machine.membership.members.map(\.peer), configuration.requestTimeout)
-      try LoopRuntime.run(dialing: dialing, log: self.log) {
-        try await InitialCorruptCheck.run(hash, of: owner, peers: peers, timeout: timeout, $0)
-      }
-    }
-    var (hardState, base, entries, previous) = (hardState, base, entries, previous)
-    if configuration.forceNewCluster, !isNew {
-      let (forced, raisesRevision) = try planForcedStart(
-        machine, hardState: hardState, base: base, entries: entries)
-      hardState = forced.hardState
-      if raisesRevision {
-        // Without a tie, a store that is ahead of its WAL can look like that of another cluster.
-        previous = try WALTie.renew(in: log, previous: previous, origin: previous?.origin)
-        machine.setWALTie(previous?.encoded)
-        base = try raiseRevision(forced, of: consume machine, in: backend)
-        log.append(snapshot: base)
-        log.append(hardState: hardState, entries: [])
-        try log.flush(sync: true)
-        entries = []
-        machine = try StoreLoader.load(
-          backend: backend, settings: settings, lessor: lessor, position: base, failed: failed)
-      } else {
-        log.append(hardState: hardState, entries: forced.appended)
-        try log.flush(sync: true)
-        entries = forced.kept + forced.appended
-      }
-    }
-    let applied = machine.applied
-    // Only now, because the previous release must still be able to start after a failure above.
-    try backend.upgradeFormat(log: self.log)
-    try machine.kv.store.buffers.renew()
-    machine.assume(try joining?.rule ?? ruleOfEtcdPeers(of: member, machine.membership))
-    if !machine.lessor.missingLeases.isEmpty {
-      self.log.warn(
-        "failed to attach a lease: keys name leases that are not in the store, and stay until they are "
-          + "deleted",
-        (
-          "lease-ids",
-          machine.lessor.missingLeases.sorted().prefix(10).map { UInt64(bitPattern: $0).hex }
-        ))
-    }
-    let revision = machine.kv.currentRevision
-    let membership = machine.membership
-    let confState = membership.confState(applied: applied, entries: entries)
+    return try? machine.kv.hashKV(0, job: .hashingHistory(of: contents.backend))
+  }
+
+  /// A store of etcd does not say which patch the other members run. But this member must apply the
+  /// entries that it has missed as they did, before it can record their release in the log.
+  private func assumedRule(_ contents: Contents, _ membership: Membership) async throws
+    -> RecordedRule?
+  {
+    if let rule = contents.joining?.rule { return rule }
+    guard membership.versions.rule == nil, membership.versions.oldestEtcd != nil,
+      membership.members.count > 1
+    else { return nil }
+    let pages = try await runtime.versionPages(
+      of: membership.members, but: contents.owner.nodeID, timeout: configuration.electionTimeout)
+    let etcd = pages.compactMap(VersionAnswer.init(page:)).filter(\.isEtcd)
+    return RecordedRule(assumedFrom: etcd.map(\.server))
+  }
+
+  private func warnOfMissingLeases(_ ids: [Int64]) {
+    guard !ids.isEmpty else { return }
+    log.warn(
+      "failed to attach a lease: keys name leases that are not in the store, and stay until they are "
+        + "deleted", ("lease-ids", ids.prefix(10).map { UInt64(bitPattern: $0).hex }))
+  }
+
+  /// Also deletes a stored contradiction once the member has committed in a later term.
+  private func startingPoint(of machine: Machine, _ contents: Contents, _ confState: ConfState)
+    throws -> StartingPoint
+  {
     var start = StartingPoint(
-      member: member, applied: machine.lineage, membership, entries: entries,
-      hardState: hardState, told: joining?.members ?? [])
-    if isAtFounding, confState.voters.count > 1 {
-      start.founding = try FoundingData(machine, backend)
+      member: contents.owner.nodeID, applied: machine.lineage, machine.membership,
+      entries: contents.entries, hardState: contents.hardState,
+      told: contents.joining?.members ?? [])
+    if contents.isAtFounding, confState.voters.count > 1 {
+      start.founding = try FoundingData(machine, contents.backend)
     }
     let record = configuration.directory.contradiction
     start.contradiction = try record.read()
     if start.committed.term > start.contradiction?.term ?? .max { try? record.remove() }
-    let origin = start.founding?.fingerprint ?? previous?.origin
-    let tie = try WALTie.renew(in: log, previous: previous, origin: origin)
-    machine.setWALTie(tie?.encoded)
-    if let tie, tie.origin != previous?.origin {
-      // Once the member has followed a leader, its origin cannot be computed again after a crash.
-      var batch = WriteBatch()
-      batch.put(.meta, BackendKey.walTie, tie.encoded)
-      let (index, term) = (backend.progress.consistentIndex, backend.progress.term)
-      do throws(BackendError) {
-        try backend.commit(batch, consistentIndex: index, term: term)
-      } catch {
-        guard error.mayPass else { throw error }
-      }
-      try machine.kv.store.buffers.renew()
+    return start
+  }
+
+  private func commit(_ tie: WALTie, to backend: Backend) throws {
+    var batch = WriteBatch()
+    batch.put(.meta, BackendKey.walTie, tie.encoded)
+    let (index, term) = (backend.progress.consistentIndex, backend.progress.term)
+    do throws(BackendError) {
+      try backend.commit(batch, consistentIndex: index, term: term)
+    } catch {
+      guard error.mayPass else { throw error }
     }
-    return MemberStorage(
-      member: member, cluster: cluster, log: Handover(log), backend: backend,
-      machine: Handover(machine), applied: applied, revision: revision, membership: membership,
-      hardState: hardState, base: base, entries: entries, confState: confState, isNew: isNew,
-      start: start, origin: origin)
+  }
+}
+
+extension WALRecovered {
+  /// Whether the WAL holds nothing but its owner.
+  fileprivate var isUntouched: Bool {
+    entries.isEmpty && snapshot.index == 0 && hardState == HardState()
   }
 }

@@ -7,7 +7,7 @@ import StoreActor
 
 /// The start of a member with `--membership=auto` that has no data to run on.
 ///
-/// ``MemberStart`` exchanges reports with the other members in rounds, as for an ``Applicant``. Files that
+/// ``StartPlanner`` exchanges reports with the other members in rounds, as for an ``Applicant``. Files that
 /// are in the directory stay in place, and the cluster is not asked to remove their owner, until a
 /// ``ReplacementProof`` allows it.
 package struct AutomaticStart: Sendable {
@@ -37,7 +37,7 @@ package struct AutomaticStart: Sendable {
   }
 
   private let host: any BootstrapHost
-  private let backup: MemberStart.BackupCheck?
+  private let backup: StartPlanner.BackupCheck?
   private let settings: AutopilotSettings
   private let former: (copy: DataCopy, cause: RejoinCause)?
   private let examined: [String]
@@ -55,7 +55,7 @@ package struct AutomaticStart: Sendable {
   /// - Throws: ``StorageError`` if only an operator can help.
   init?(
     settings: AutopilotSettings, observed: RejoinCause?, isForced: Bool, mayRepair: Bool,
-    host: any BootstrapHost, backup: MemberStart.BackupCheck?, seed: UInt64
+    host: any BootstrapHost, backup: StartPlanner.BackupCheck?, seed: UInt64
   ) throws {
     let examined = try host.fingerprint
     let state = try host.examine()

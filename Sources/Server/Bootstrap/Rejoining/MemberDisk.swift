@@ -1,15 +1,15 @@
-package import ApusAutopilot
-package import ApusBase
+import ApusAutopilot
+import ApusBase
 package import ApusConfiguration
 package import ApusDataDirectory
-package import ApusIntegrity
+import ApusIntegrity
 import ApusObservability
 import ApusStorage
 import RaftActor
 import Synchronization
 
 /// The ``BootstrapHost`` of a real data directory.
-package final class MemberDisk: BootstrapHost {
+final class MemberDisk: BootstrapHost {
   private let loader: StorageLoader
   private let layout: MemberDirectory
   /// A damaged store alone is repaired under the same ID, in standby.
@@ -18,16 +18,16 @@ package final class MemberDisk: BootstrapHost {
   private let mayWALRecover = Atomic(false)
   private let opened = Mutex<DataDirectory?>(nil)
 
-  package init(_ loader: StorageLoader, isWALDamaged: Bool) {
+  init(_ loader: StorageLoader, isWALDamaged: Bool) {
     self.loader = loader
     self.isWALDamaged = isWALDamaged
     layout = loader.configuration.directory
   }
 
   /// Returns the directory that ``examine()`` opened, to avoid reading the WAL again.
-  package func takeDirectory() -> DataDirectory? { opened.withLock { $0.take() } }
+  func takeDirectory() -> DataDirectory? { opened.withLock { $0.take() } }
 
-  package func examine() throws -> DirectoryState {
+  func examine() throws -> DirectoryState {
     mayWALRecover.store(isWALDamaged, ordering: .relaxed)
     do {
       let directory = try loader.prepare()
@@ -43,7 +43,7 @@ package final class MemberDisk: BootstrapHost {
     }
   }
 
-  package var fingerprint: [String] {
+  var fingerprint: [String] {
     get throws { try fileStates() + (hasWALRecovered ? ["recovered"] : []) }
   }
 
@@ -66,14 +66,14 @@ package final class MemberDisk: BootstrapHost {
     }
   }
 
-  package func readCopy() throws -> DataCopy {
+  func readCopy() throws -> DataCopy {
     _ = takeDirectory()
     return try DataCopy(reading: layout)
   }
 
-  package var isContradicted: Bool { get throws { try layout.contradiction.exists } }
+  var isContradicted: Bool { get throws { try layout.contradiction.exists } }
 
-  package var ticket: Ticket? {
+  var ticket: Ticket? {
     get throws {
       guard try layout.ticket.exists else { return nil }
       // A damaged ticket may have said that a cluster exists.
@@ -83,29 +83,29 @@ package final class MemberDisk: BootstrapHost {
     }
   }
 
-  package func save(_ ticket: Ticket) throws {
+  func save(_ ticket: Ticket) throws {
     try DurableDirectory.make(layout.path)
     try layout.ticket.write(ticket)
   }
 
-  package var retirement: Retirement? { get throws { try layout.retirement.read() } }
+  var retirement: Retirement? { get throws { try layout.retirement.read() } }
 
-  package func save(_ retirement: Retirement) throws { try layout.retirement.write(retirement) }
+  func save(_ retirement: Retirement) throws { try layout.retirement.write(retirement) }
 
-  package var hasAttemptsLeft: Bool {
+  var hasAttemptsLeft: Bool {
     RepairJournal(layout).hasAttemptsLeft(of: loader.configuration.repairAttemptsPerHour)
   }
 
-  package func hasSpace(forStoreOf bytes: Int64) -> Bool {
+  func hasSpace(forStoreOf bytes: Int64) -> Bool {
     let wal = layout.walDirectory == nil ? Int64(WriteAheadLog.Options().segmentBytes) : 0
     return StoreReplacement.hasSpace(forStoreOf: bytes, at: layout.path, reserving: wal)
   }
 
-  package func deleteKeptFiles(heldBy witness: HistoryReport) throws {
+  func deleteKeptFiles(heldBy witness: HistoryReport) throws {
     try layout.carryOut(.freeSpace(witness.lineage, witness.cluster), log: loader.log)
   }
 
-  package func setAside(_ copy: DataCopy, because cause: RejoinCause) throws {
+  func setAside(_ copy: DataCopy, because cause: RejoinCause) throws {
     let kept = try layout.carryOut(.rejoin(copy), log: loader.log)
     loader.log.warn(
       "the member gives up its ID, and joins without its former data", ("reason", cause.reason),
@@ -122,7 +122,7 @@ extension MemberDirectory {
   package var retirement: StateFile<Retirement> { StateFile(retirementMark) }
 
   /// Must be called before Raft starts, in every mode.
-  package func forgetApplication() throws(SystemCallError) {
+  func forgetApplication() throws(SystemCallError) {
     try ticket.remove()
     try retirement.remove()
   }

@@ -14,7 +14,7 @@ package enum DirectoryState: Sendable {
 ///
 /// It is derived again at every start, because what it rests on may change: a volume is mounted, or the
 /// peer that has called the member removed is stopped.
-package struct RejoinCause: Equatable, Sendable {
+package struct RejoinCause: Codable, Equatable, Sendable {
   package let reason: String
   /// Whether the rejoin counts as a repair.
   package let isDamage: Bool

@@ -7,8 +7,8 @@ import RaftActor
 import StoreActor
 
 /// Why a member has left service for the standby.
-package struct Damage: Error, Equatable {
-  package enum Kind: String, Sendable {
+package struct Damage: Error, Codable, Equatable {
+  package enum Kind: String, Codable, Sendable {
     /// The store cannot apply entries as its peers do.
     case store
     /// Only values are damaged. The member can resume service if the repair fails.

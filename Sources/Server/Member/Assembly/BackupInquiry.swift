@@ -32,7 +32,7 @@ final class BackupInquiry: Sendable {
     self.log = log
   }
 
-  /// See ``MemberStart/BackupCheck``.
+  /// See ``StartPlanner/BackupCheck``.
   func obstacle(toFounding cluster: ClusterID?, at peerURLs: [String]) -> Obstacle? {
     switch state.withLock({ $0 }) {
     case .answered(let obstacle): return obstacle

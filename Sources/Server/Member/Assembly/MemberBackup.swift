@@ -38,7 +38,7 @@ final class MemberBackup: Sendable {
     self.log = log.named("backup")
   }
 
-  func foundingCheck(token: String) -> MemberStart.BackupCheck {
+  func foundingCheck(token: String) -> StartPlanner.BackupCheck {
     let inquiry = BackupInquiry(target, token: token, log: log)
     return { inquiry.obstacle(toFounding: $0, at: $1) }
   }

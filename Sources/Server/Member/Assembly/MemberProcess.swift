@@ -1,11 +1,9 @@
 import ApusActors
-import ApusAutopilot
 import ApusBase
 import ApusBootstrap
 import ApusClientAPI
 import ApusCompatibility
 import ApusConfiguration
-import ApusDataDirectory
 import ApusHTTP
 import ApusIntegrity
 import ApusObservability
@@ -14,22 +12,18 @@ import EtcdAPI
 import Glibc
 import RaftActor
 import StoreActor
-import Synchronization
 
-/// One member from start to end: opens its data, creates its threads, and runs the event loop until
-/// it is asked to stop. ``MemberWiring`` places the actors on those threads and connects them.
+/// One member from start to end: runs the ``MemberStart``, creates its threads, and runs the event
+/// loop until it is asked to stop. ``MemberWiring`` places the actors on those threads and connects them.
 final class MemberProcess {
-  /// `--force-new-cluster` is cleared here if it does not apply to this start.
-  private(set) var configuration: MemberConfiguration
-  private let hasForceFlag: Bool
+  /// As given, until ``MemberStart`` has returned the one that applies.
+  private var configuration: MemberConfiguration
   private let log: EtcdLogger
   private let metrics: MemberMetrics
 
-  /// Sets up the metrics. The member starts with ``run()``.
+  /// Sets up the metrics. The member starts with ``run(after:)``.
   init(configuration: MemberConfiguration, log: EtcdLogger) {
     self.configuration = configuration
-    hasForceFlag = configuration.forceNewCluster
-    if ProcessRestart.hasHappened { self.configuration.forceNewCluster = false }
     self.log = log
     metrics = MemberMetrics(rpcs: GRPCMetrics.api, extensive: configuration.extensiveMetrics)
     metrics.server.quotaBackendBytes.set(configuration.quotaBackendBytes)
@@ -48,24 +42,16 @@ final class MemberProcess {
   /// Runs the member. Returns the signal that stopped it, or 0 if it was removed from the cluster.
   ///
   /// - Throws: the reason why the member cannot start, for the server log.
-  func run() throws -> Int32 {
+  func run(after restart: RestartReason?) throws -> Int32 {
     describeStart()
     let auth = try makeAuth()
     let authPlan = try AuthPlan(path: configuration.authFile, bcryptCost: auth.bcryptCost)
     let audit = try configuration.audit.map {
       try AuditSettings($0, memberName: configuration.name, metrics: metrics, log: log)
     }
-    let fatal = FatalExit(log: log)
     let security = try MemberSecurity(configuration: configuration, log: log)
     let backup = try configuration.backup.map { try MemberBackup($0, log: log) }
-    if configuration.forceNewCluster, try isForceFlagLeftOver(security.dialing) {
-      configuration.forceNewCluster = false
-    }
-    let loader = StorageLoader(
-      configuration: configuration, log: log, dialing: security.dialing, failed: { fatal.end($0) })
-    let storage = try open(loader, security.dialing, backup)
-    try configuration.directory.forgetApplication()
-    recordForceFlag(storage.start)
+    let storage = try start(after: restart, security.dialing, backup)
     log.info(
       storage.isNew ? "starting local member" : "restarting local member",
       ("local-member-id", storage.member.hex), ("cluster-id", storage.cluster.hex),
@@ -91,8 +77,8 @@ final class MemberProcess {
       loop: loop, clientLoops: clientLoops, logThread: logThread, storeThread: storeThread,
       backendThread: backendThread,
       exportThread: exportThread, jsonThread: jsonThread, metricsThread: metricsThread,
-      log: log, metrics: metrics, security: security, fatal: fatal, auth: auth, authPlan: authPlan,
-      backup: backup, audit: audit, spans: exporter?.queue,
+      log: log, metrics: metrics, security: security, fatal: FatalExit(log: log), auth: auth,
+      authPlan: authPlan, backup: backup, audit: audit, spans: exporter?.queue,
       servers: ServerInboxes(threads))
     let member = try wiring.start()
     for (index, loop) in clientLoops.enumerated() { try loop.start(name: "apus-io-\(index + 1)") }
@@ -105,6 +91,29 @@ final class MemberProcess {
     member.wayBack.finish()
     exporter?.finish()
     return member.signal
+  }
+
+  /// Returns only if the process becomes a member.
+  private func start(after restart: RestartReason?, _ dialing: PeerDialer, _ backup: MemberBackup?)
+    throws -> MemberStorage
+  {
+    let fatal = FatalExit(log: log)
+    let backupCheck = backup?.foundingCheck(token: configuration.initialClusterToken)
+    let outcome = try LoopRuntime.run(dialing: dialing, log: log) {
+      [configuration, metrics] runtime in
+      try await MemberStart.run(
+        configuration, after: restart, backup: backupCheck,
+        display: ApplicantServer(configuration, metrics: metrics, runtime: runtime),
+        runtime: runtime,
+        failed: { fatal.end($0) })
+    }
+    switch outcome {
+    case .standby(let damage): fatal.end(damage)
+    case .again(let reason): ProcessRestart.executeOrExit(because: reason, log: log)
+    case .member(let storage, let applied):
+      configuration = applied
+      return storage
+    }
   }
 
   /// Sets up client authentication. Shutdown does not wait for the threads that check passwords.
@@ -157,82 +166,5 @@ final class MemberProcess {
       ("snapshot-count", configuration.snapshotCount),
       ("snapshot-catchup-entries", configuration.snapshotCatchupEntries),
       ("quota-backend-bytes", configuration.quotaBackendBytes))
-  }
-
-  private func isForceFlagLeftOver(_ dialing: PeerDialer) throws -> Bool {
-    try LoopRuntime.run(dialing: dialing, log: log) { [configuration] runtime in
-      let (mark, failedReads) = (configuration.directory.forceMark, FailedReads.count)
-      let copy = try DataCopy(reading: configuration.directory, consultsSnapshots: true)
-      guard !copy.peers.isEmpty else {
-        if !copy.members.isEmpty || FailedReads.count == failedReads { return false }
-        // A member that cannot read who its peers are would split their cluster.
-        throw StorageError("the list of members cannot be read; check the device")
-      }
-      return try await ForceFlag.isLeftOver(
-        configuration, on: copy, mark: mark.exists ? mark.read() ?? ForceFlag.Mark() : nil, runtime)
-    }
-  }
-
-  /// A first attempt that was ignored leaves no mark, so that the operator can repeat it. A full disk
-  /// does not prevent the start.
-  private func recordForceFlag(_ start: StartingPoint) {
-    let mark = configuration.directory.forceMark
-    if !hasForceFlag {
-      try? mark.remove()
-    } else if configuration.forceNewCluster || ProcessRestart.hasHappened
-      || (try? mark.exists) == true
-    {
-      try? mark.write(ForceFlag.Mark(configuration, start))
-    }
-  }
-
-  private func open(_ loader: StorageLoader, _ dialing: PeerDialer, _ backup: MemberBackup?)
-    throws -> MemberStorage
-  {
-    // A founder that registers and then cannot start would keep its place in the registry.
-    if configuration.registry != nil { try requirePorts() }
-    let observed = MemberProcessHost.takeCause()
-    let disk = MemberDisk(loader, isWALDamaged: observed?.isDamage == true)
-    let plan = try LoopRuntime.run(dialing: dialing, log: log) { [configuration, metrics] runtime in
-      try await MemberStart(
-        configuration, AutopilotSettings(configuration), disk: disk,
-        backup: backup?.foundingCheck(token: configuration.initialClusterToken), runtime: runtime
-      )
-      .run(
-        observed: observed,
-        display: ApplicantServer(configuration, metrics: metrics, runtime: runtime))
-    }
-    guard let plan else {
-      log.named("autopilot").info("examining the data directory again")
-      // The flag has had no data to act on yet.
-      ProcessRestart.executeOrExit(
-        setting: configuration.forceNewCluster ? ProcessRestart.asByOperator : [:], log: log)
-    }
-    let directory = try disk.takeDirectory() ?? loader.prepare()
-    if case .restart = plan {
-      log.info("server has already been initialized")
-      if directory.needsConversion || configuration.forceNewCluster { try requirePorts() }
-    }
-    return try loader.load(plan, from: directory)
-  }
-
-  /// Opens and closes all ports, so that a start that must fail does so before it changes the data.
-  private func requirePorts() throws {
-    let loop = try EventLoop()
-    defer {
-      loop.stop()
-      loop.run()
-    }
-    let reusesPorts = configuration.socketReusePort
-    for (urls, reusePort) in [
-      (configuration.listenClientURLs, reusesPorts),
-      (configuration.listenClientHTTPURLs, reusesPorts),
-      (configuration.listenMetricsURLs, false), (configuration.listenPeerURLs, false),
-    ] {
-      for address in urls.listenAddresses {
-        _ = try Listener.listen(
-          on: address, loop: loop, options: .init(reusePort: reusePort), onAccept: { $0.close() })
-      }
-    }
   }
 }

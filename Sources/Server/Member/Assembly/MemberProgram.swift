@@ -2,7 +2,6 @@ import ApusActors
 import ApusBase
 import ApusBootstrap
 public import ApusConfiguration
-import ApusIntegrity
 public import ApusObservability
 import ApusStorage
 import Glibc
@@ -29,19 +28,19 @@ public enum MemberProgram {
       return 1
     }
     MappedFaults.onUnguardedFault { FatalExit(log: log).end($0) }
-    let process = MemberProcess(configuration: configuration, log: log)
+    let restart = ProcessRestart.reason
     do {
       try LongJobLog.start(log)
       let signal =
-        if let damage = DamageStandby.takeDamage() {
-          try DamageStandby(configuration: process.configuration, log: log, damage: damage).run()
+        if case .standby(let damage) = restart {
+          try DamageStandby(damage, configuration, log: log).run()
         } else {
-          try process.run()
+          try MemberProcess(configuration: configuration, log: log).run(after: restart)
         }
       guard signal == 0 else { return end(bySignal: signal, log) }
       MemberProcessHost(configuration: configuration, log: log).rejoin(.removed)
       return 0
-    } catch is MemberStart.Removed {
+    } catch is StartPlanner.Removed {
       log.warn(
         "the member has been permanently removed from the cluster, and ends",
         ("advice", "to let it join again, run member add and then start it"))
@@ -49,9 +48,6 @@ public enum MemberProgram {
       ServiceManager.current?.notify("READY=1")
       return 0
     } catch {
-      if let damage = Damage(atStart: error, process.configuration) {
-        FatalExit(log: log).end(damage)
-      }
       let advice = (error as? SystemCallError)?.errno == EIO ? "; check the device" : ""
       log.fatal("the member cannot start", ("error", "\(error)\(advice)"))
       return 1

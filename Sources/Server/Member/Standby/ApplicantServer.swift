@@ -10,7 +10,7 @@ import Glibc
 import Synchronization
 
 /// Responds to peers, health checks and metrics requests while a process waits for its admission,
-/// and ends the process on a signal. Its ports are closed when the loop ends.
+/// and ends the process on a signal. ``MemberStart`` closes its ports.
 final class ApplicantServer: ApplicantDisplay {
   private let configuration: MemberConfiguration
   private let metrics: MemberMetrics
@@ -26,7 +26,7 @@ final class ApplicantServer: ApplicantDisplay {
     obstacles = Mutex(ObstacleLog(metrics: metrics.autopilot, log: log))
   }
 
-  func open(for start: MemberStart, because cause: RejoinCause?) throws {
+  func open(for start: StartPlanner, because cause: RejoinCause?) throws {
     if let cause {
       log.warn(
         "the member cannot run on its data, and rejoins by itself once a leader holds all of it. "
@@ -57,7 +57,7 @@ final class ApplicantServer: ApplicantDisplay {
     obstacles.withLock { $0.note(obstacle.map { (configuration.name, $0) }, silent: silent) }
   }
 
-  private static func respond(to request: HTTP1RequestHead, _ start: MemberStart)
+  private static func respond(to request: HTTP1RequestHead, _ start: StartPlanner)
     -> StandbyServer.Response
   {
     if request.path == Report.path, let report = start.assumeIsolated({ $0.application?.report }) {

@@ -14,28 +14,15 @@ import Glibc
 ///
 /// An exit would make a supervisor start the member again and again, and leave nothing to monitor.
 struct DamageStandby {
-  private static let variable = "APUS_DAMAGE_STANDBY"
+  private var configuration: MemberConfiguration
+  private let log: EtcdLogger
+  private let damage: Damage
 
-  /// Why this process is in standby; nil if it is an ordinary member. It returns the damage only
-  /// once, so that no later restart inherits it.
-  static func takeDamage() -> Damage? {
-    guard let text = getenv(variable).map({ String(cString: $0) }) else { return nil }
-    unsetenv(variable)
-    let parts = text.split(separator: ":", maxSplits: 1).map(String.init)
-    guard parts.count == 2, let kind = Damage.Kind(rawValue: parts[0]) else { return nil }
-    return Damage(kind: kind, reason: parts[1])
+  init(_ damage: Damage, _ configuration: MemberConfiguration, log: EtcdLogger) {
+    (self.damage, self.configuration, self.log) = (damage, configuration, log)
+    // The flag was meant for the program's first run, and would disable the repair.
+    self.configuration.forceNewCluster = false
   }
-
-  /// Replaces the process by the same program in standby. Returns only if that fails.
-  ///
-  /// Damage shows on any thread, in the middle of any operation, so there is no orderly shutdown.
-  static func enter(because damage: Damage) {
-    ProcessRestart.execute(setting: [variable: "\(damage.kind.rawValue):\(damage.reason)"])
-  }
-
-  let configuration: MemberConfiguration
-  let log: EtcdLogger
-  let damage: Damage
 
   /// - Returns: the signal that has ended it.
   func run() throws -> Int32 {
@@ -100,7 +87,7 @@ struct DamageStandby {
 
   private func finish(_ outcome: StandbyRepair.Outcome) {
     switch outcome {
-    case .restart: ProcessRestart.executeOrExit(log: log)
+    case .restart: ProcessRestart.executeOrExit(because: .resume, log: log)
     case .rejoin(let reason):
       MemberProcessHost(configuration: configuration, log: log)
         .rejoin(RejoinCause(reason, isDamage: true))

@@ -1,9 +1,10 @@
+import ApusBootstrap
 import ApusIntegrity
 import ApusObservability
 import ApusStorage
 import Glibc
 
-/// The end of a process that must not go on: what it would do next could be a lie.
+/// Ends a process at once, because it could otherwise acknowledge or serve wrong data.
 struct FatalExit: Sendable {
   let log: EtcdLogger
 
@@ -20,11 +21,12 @@ extension FatalExit {
     end("\(error)")
   }
 
+  /// Damage shows on any thread, in the middle of any operation, so there is no orderly shutdown.
   func end(_ damage: Damage) -> Never {
     log.error(
       "the \(damage.summary); the member stops serving", ("error", damage.reason))
     log.sink.flush()
-    DamageStandby.enter(because: damage)
+    ProcessRestart.execute(because: .standby(damage))
     end(damage.reason)
   }
 }

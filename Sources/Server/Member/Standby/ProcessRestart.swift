@@ -1,18 +1,23 @@
 import ApusBase
+import ApusBootstrap
 import ApusObservability
+import ApusPeerTransport
 import CApusProcess
 import Glibc
 
 /// Replaces the process by a new run of the same program with the same arguments.
 enum ProcessRestart {
+  /// Holds the ``RestartReason`` as JSON.
   private static let variable = "APUS_RESTARTED"
   private static let link = "/proc/self/exe"
 
-  /// Whether the program has started this run itself, and not an operator.
-  static var hasHappened: Bool { getenv(variable) != nil }
-
-  /// Makes the next run count as an operator's.
-  static let asByOperator: [String: String?] = [variable: nil]
+  /// Nil if an operator or a supervisor has started this run.
+  ///
+  /// Another release may have passed a value that this one cannot read. It must still count as a
+  /// restart, or `--force-new-cluster` would be carried out again.
+  static var reason: RestartReason? {
+    getenv(variable).map { RestartReason(peerJSON: Bytes(String(cString: $0).utf8)) ?? .resume }
+  }
 
   /// The launcher sets it. Other threads do not inherit it (PR_SET_PDEATHSIG(2const)).
   private static let parentDeathSignal = apus_parent_death_signal()
@@ -28,9 +33,9 @@ enum ProcessRestart {
     try? WholeFile.write(Bytes(name.utf8), to: path)
   }
 
-  static func executeOrExit(setting variables: [String: String?] = [:], log: EtcdLogger) -> Never {
+  static func executeOrExit(because reason: RestartReason, log: EtcdLogger) -> Never {
     log.sink.flush()
-    execute(setting: variables)
+    execute(because: reason)
     FatalExit(log: log).end("cannot restart the program: \(SystemText.error(errno))")
   }
 
@@ -38,13 +43,10 @@ enum ProcessRestart {
   ///
   /// execve(2) stops all threads at once, so nothing is written or answered afterwards, and the files
   /// are left as after a kill.
-  ///
-  /// - Parameter variables: changes of the environment; nil removes a variable.
-  static func execute(setting variables: [String: String?] = [:]) {
-    let variables = variables.merging([variable: "1"]) { given, _ in given }
+  static func execute(because reason: RestartReason) {
     let environment =
-      ProcessEnvironment.entries.filter { variables[String($0.prefix { $0 != "=" })] == nil }
-      + variables.compactMap { name, value in value.map { "\(name)=\($0)" } }
+      ProcessEnvironment.entries.filter { !$0.hasPrefix("\(variable)=") }
+      + ["\(variable)=\(String(decoding: reason.peerJSON, as: UTF8.self))"]
     // The new program inherits this thread's signal mask, and worker threads block all signals.
     var none = sigset_t()
     sigemptyset(&none)

@@ -152,6 +152,16 @@ def test_a_force_flag_that_stays_costs_no_write():
         assert has(cluster, m2, "second")
 
 
+def test_a_restart_by_another_release_does_not_force_a_cluster():
+    with Cluster() as cluster:
+        member = cluster.members[0]
+        # Release 0.7.0 passes these to the program that it executes.
+        member.environment.update(APUS_RESTARTED="1", APUS_DAMAGE_STANDBY="store:a wrong checksum")
+        restart(member, FORCE)
+        member.wait_ready()
+        assert "forcing restart member" not in member.log_text()
+
+
 def test_volumes_that_are_mounted_late():
     with unstarted(flags=AUTO) as cluster:
         wals = {member: cluster.folder / f"{member.name}-wal" for member in cluster.members}

@@ -1,5 +1,6 @@
 """A read error proves nothing about the bytes: when it has passed, members serve again with their own files."""
 
+import json
 import os
 
 import pytest
@@ -127,7 +128,7 @@ def test_a_false_alarm_that_cannot_be_counted_is_taken_for_a_repeated_one(reason
         if not can_save:
             (member.data / "repairs.json").mkdir()
         # This is how a member tells its next process why it has stopped serving.
-        member.environment["APUS_DAMAGE_STANDBY"] = f"store:{reason}"
+        member.environment["APUS_RESTARTED"] = json.dumps({"standby": {"_0": {"kind": "store", "reason": reason}}})
         member.start().wait_log("files are intact, so it resumes", PATIENCE)
         assert ("cannot repair its damage now" in member.log_text()) == tries_repair
         wait_resumed(member)

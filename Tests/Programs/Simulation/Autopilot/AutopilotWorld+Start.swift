@@ -8,7 +8,7 @@ import ApusObservability
 import RaftActor
 import StoreActor
 
-/// Starts and ends processes, as `MemberProcess` and `DamageStandby` do.
+/// Starts and ends processes, as `MemberStart` and `DamageStandby` do.
 extension AutopilotWorld {
   /// The start by an operator or a supervisor.
   func start(_ machine: Machine, after time: UInt64) {
@@ -78,7 +78,7 @@ extension AutopilotWorld {
       return try standBy(machine, Damage(kind: .store, reason: ""))
     }
     let host = SimulatedBootstrapHost(world: self, machine: machine)
-    let start = MemberStart(process.configuration, process.settings, disk: host, runtime: process)
+    let start = StartPlanner(process.configuration, process.settings, disk: host, runtime: process)
     process.run {
       try await start.run(observed: observed, display: host)
     } then: { [self] plan in
@@ -91,7 +91,7 @@ extension AutopilotWorld {
           process, MemberFiles(id: cluster.local, cluster: cluster.id), told: cluster.members)
       case .failure(let damage as Damage): try standBy(machine, damage)
       case .failure(is SimulatedBootstrapHost.Killed): restart(machine)
-      case .failure(is MemberStart.Removed):
+      case .failure(is StartPlanner.Removed):
         try require(
           oracle.mayHaveForked || oracle.barredNames.contains(machine.name), .operatorIntent,
           "\(machine.name) ends, although no operator has removed it")

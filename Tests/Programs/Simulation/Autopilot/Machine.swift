@@ -68,7 +68,7 @@ final class Machine {
 
   var process: SimulatedProcess?
   /// Set while the process waits for its admission.
-  var start: MemberStart?
+  var start: StartPlanner?
   /// Both are set while it runs as a member.
   var member: Member?
   var actors:

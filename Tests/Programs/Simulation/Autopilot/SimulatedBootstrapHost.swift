@@ -5,7 +5,7 @@ import ApusDataDirectory
 import ApusIntegrity
 import RaftActor
 
-/// A machine's disk, as ``MemberStart`` sees it. A world runs on one thread, so nothing is sent.
+/// A machine's disk, as ``StartPlanner`` sees it. A world runs on one thread, so nothing is sent.
 struct SimulatedBootstrapHost: BootstrapHost, @unchecked Sendable {
   /// The process was killed in the middle of a step.
   struct Killed: Error {}
@@ -64,7 +64,7 @@ struct SimulatedBootstrapHost: BootstrapHost, @unchecked Sendable {
 }
 
 extension SimulatedBootstrapHost: ApplicantDisplay {
-  func open(for start: MemberStart, because cause: RejoinCause?) {
+  func open(for start: StartPlanner, because cause: RejoinCause?) {
     world.note(machine, "starts without usable data")
     machine.start = start
   }
