@@ -133,21 +133,27 @@ extension RaftCore {
       return
     }
     raiseCommit(to: message.commit)
-    var response = Message(
+    let response = Message(
       kind: .heartbeatResponse, to: message.from, term: term, commit: storeLag,
       rejectHint: extensions, context: message.context)
     send(response)
-    // That response waits until the term is durable. On a slow disk the leader would fail its quorum
-    // check meanwhile, and the next term would need the same sync. So a copy goes ahead in the
-    // durable term. It also confirms reads, or a leader would expire leases that it cannot renew.
-    // That needs no sync: it only claims that this member has not yet taken part in a later term.
-    // With asynchronous writes, etcd's Raft does not hold this response back either (`send` in raft.go).
-    guard term > durableTerm, extendedTerm == term, !isWALStalled else { return }
-    // For a new member, the copy would speed up its first acknowledgement but not its publication.
-    // In between, its peers would admit it again with an empty directory, and could lose that write.
-    guard !isNew else { return }
-    (response.term, response.logTerm) = (durableTerm, term)
-    send(response)
+    if term > durableTerm { sendEarlyCopy(of: response) }
+  }
+
+  /// Sends a heartbeat response once more in the durable term, because the original waits for the sync
+  /// of the new term.
+  ///
+  /// On a slow disk the leader would fail its quorum check meanwhile, and the next term would need the
+  /// same sync. The copy also confirms reads, or a leader would expire leases that it cannot renew.
+  /// That needs no sync: it only claims that this member has not yet taken part in a later term.
+  /// With asynchronous writes, etcd's Raft does not hold this response back either (`send` in raft.go).
+  private mutating func sendEarlyCopy(of response: Message) {
+    // An early response would let a new member acknowledge writes before the cluster has recorded that
+    // it ran. Its peers would then admit it again with an empty directory, and could lose those writes.
+    guard extendedTerm == term, !isWALStalled, publication.isComplete else { return }
+    var copy = response
+    (copy.term, copy.logTerm) = (durableTerm, term)
+    send(copy)
   }
 
   private mutating func onSnapshot(_ message: Message) {

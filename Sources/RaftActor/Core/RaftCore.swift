@@ -49,7 +49,7 @@ public struct RaftCore: Sendable {
     public var announcesCommitLazily: Bool
     /// Whether this member has the clients of a follower even while it is a learner.
     public var servesAsLearner = false
-    /// Whether the cluster has yet to record that this member has run. See ``RaftCore/published()``.
+    /// Whether the cluster has yet to record that this member has run. See ``Publication``.
     public var isNew = false
     /// The entry that records this, if a new member is to propose it to each leader at once.
     public var introduction: Introduction?
@@ -97,7 +97,7 @@ public struct RaftCore: Sendable {
   public internal(set) var vote: MemberID
   public internal(set) var log: RaftLog
   public internal(set) var commit: LogIndex
-  var hasMetLeader: Bool
+  var publication: Publication
 
   // Pointers into the log.
   public internal(set) var applied: LogIndex
@@ -122,12 +122,6 @@ public struct RaftCore: Sendable {
   var generator: SeededGenerator
   /// The last term whose leader has offered the failover extensions to this member.
   var extendedTerm: Term?
-  /// False once the cluster has recorded that this member has run.
-  var isNew: Bool
-  /// The last term in which this member has proposed its introduction.
-  var introducedTerm: Term = 0
-  /// Whether its announcements, and the responses behind them, wait until `hasMetLeader` is durable.
-  var isSyncingFirstLeader = false
   var succession = Succession()
   /// The leader's request to take over the leadership, until this member can follow it.
   var takeover: (lastIndex: LogIndex, byOperator: Bool, ticksLeft: Int)?
@@ -189,8 +183,7 @@ public struct RaftCore: Sendable {
   ) {
     self.configuration = configuration
     self.generator = generator
-    isNew = configuration.isNew
-    hasMetLeader = hardState.hasMetLeader
+    publication = Publication(isNew: configuration.isNew, hardState)
     term = hardState.term
     vote = hardState.vote
     log = RaftLog(baseIndex: snapshot.index, baseTerm: snapshot.term)
@@ -266,7 +259,7 @@ public struct RaftCore: Sendable {
     durable = last
     stalledTicks = 0
     (durableTerm, durableVote) = (newest.term, newest.vote)
-    if newest.hasMetLeader { isSyncingFirstLeader = false }
+    if newest.hasMetLeader { publication.markSynced() }
     if role == .candidate && newest.term == term && newest.vote == id {
       countVote(from: id, granted: true)
     }
@@ -345,7 +338,7 @@ public struct RaftCore: Sendable {
       flushReplication()
     }
     let soft = SoftState(role: role, leader: leader, term: term)
-    let hard = HardState(term: term, vote: vote, commit: commit, hasMetLeader: hasMetLeader)
+    let hard = HardState(term: term, vote: vote, commit: commit, hasMetLeader: publication.hasMark)
     guard hasOutput(soft, hard) else { return false }
     sequence += 1
     effects.sequence = sequence
@@ -388,7 +381,7 @@ public struct RaftCore: Sendable {
       pendingWrites.append(
         PendingWrite(
           sequence: effects.sequence, last: written, term: term, vote: vote,
-          hasMetLeader: hasMetLeader))
+          hasMetLeader: hard.hasMetLeader))
     }
   }
 
@@ -446,7 +439,7 @@ public struct RaftCore: Sendable {
       // It carries the candidate's term, and depends on no durable state.
       outNow.append(message)
     default:
-      if message.term > durableTerm || isSyncingFirstLeader {
+      if message.term > durableTerm || publication.holdsMessages {
         sendAfterSync(message)
       } else {
         outNow.append(message)

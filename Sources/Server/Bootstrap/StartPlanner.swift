@@ -71,8 +71,8 @@ package actor StartPlanner: ProtocolActor {
     application?.called(byMemberAt: urls, now: runtime.now)
   }
 
-  /// A member that starts under its old ID after losing its data could vote twice in one term. The
-  /// ``PeerGuard`` asks the peers that are not running yet.
+  /// Refuses a founder that has run before (see ``Founding``). The ``PeerGuard`` asks the peers that
+  /// are not running yet.
   private func found() async throws -> InitialIdentities {
     let founders = try await InitialClusterSource(configuration: configuration, log: log)
       .newCluster(runtime)
@@ -81,7 +81,7 @@ package actor StartPlanner: ProtocolActor {
       let obstacle = backup?(
         founders.clusterID, founders.members.flatMap(\.peerURLs).map(\.description))
       let peers = try await runtime.survey(urls.map(\.description), timeout: Self.foundersTimeout)
-      if peers.contains(where: { $0.hasSeenRun(of: founders.localID) }) {
+      if peers.contains(where: { Listing(of: founders.localID, by: $0) != .absent }) {
         throw StorageError(RejoinCause.earlierRun(of: founders.localID).reason)
       }
       // A late founder gets the history from the others, who may have begun the backup by now.

@@ -55,7 +55,8 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   lazy var peerGuard = {
     var start = StartingPoint(
       member: 1, applied: own, membership, entries: [], hardState: hardState, told: [])
-    (start.contradiction, start.founding) = (contradiction, founding)
+    start.contradiction = contradiction
+    start.founding = founding.map { Founding(of: 1, with: $0, hardState) }
     return PeerGuard(start, host: self, runtime: self)
   }()
 
@@ -76,7 +77,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   }
 
   func believesRemoval(reportedBy id: MemberID) -> Bool? {
-    spawn { self.belief = try await self.peerGuard.believesRemoval(reportedBy: id) }
+    spawn { self.belief = try await self.peerGuard.removals.believesRemoval(reportedBy: id) }
     settle()
     return belief
   }

@@ -34,16 +34,12 @@ package struct StartingPoint: Sendable {
   let committed: Lineage
   let lastIndex: LogIndex
   /// Set for a founder of a cluster of several members that has not taken part in it yet.
-  package var founding: FoundingData?
+  package var founding: Founding?
   package var contradiction: Contradiction?
   /// Whether committed entries add this member, as they do for a founder, but the store lacks its client URLs.
   let needsIntroduction: Bool
   /// Whether the store lacks this member's client URLs.
   let isUnlisted: Bool
-  /// See ``HardState/hasMetLeader``.
-  let hasMetLeader: Bool
-  /// Whether its last vote was for itself, so that it may have led and lost its first entries.
-  let hasCampaigned: Bool
 
   /// - Parameter told: the members of the running cluster that this one joins, if it does.
   package init(
@@ -62,12 +58,15 @@ package struct StartingPoint: Sendable {
       removed: current.removed, abandoned: current.abandoned)
     needsIntroduction = current[id: member]?.clientURLs.isEmpty == true
     isUnlisted = membership[id: member]?.clientURLs.isEmpty ?? true
-    hasMetLeader = hardState.hasMetLeader
-    hasCampaigned = hardState.vote == member
+  }
+
+  /// The store may take a while to reach what the WAL showed to be committed at the start.
+  func committed(orApplied applied: Lineage) -> Lineage {
+    applied.index < committed.index ? committed : applied
   }
 }
 
-/// Carries a value from the thread that made it to the one that will own it: taken once.
+/// Passes a value from the thread that made it to the one that will own it. It can be taken only once.
 package final class Handover<Value>: Sendable {
   private let slot: Mutex<Value?>
 

@@ -82,7 +82,7 @@ struct StorageLoader: Sendable {
     let confState = membership.confState(applied: machine.applied, entries: contents.entries)
     let start = try startingPoint(of: machine, contents, confState)
 
-    let origin = start.founding?.fingerprint ?? contents.tie?.origin
+    let origin = start.founding?.data.fingerprint ?? contents.tie?.origin
     let tie = try WALTie.renew(in: wal, previous: contents.tie, origin: origin)
     machine.setWALTie(tie?.encoded)
     if let tie, tie.origin != contents.tie?.origin {
@@ -243,7 +243,8 @@ struct StorageLoader: Sendable {
       entries: contents.entries, hardState: contents.hardState,
       told: contents.joining?.members ?? [])
     if contents.isAtFounding, confState.voters.count > 1 {
-      start.founding = try FoundingData(machine, contents.backend)
+      let data = try FoundingData(machine, contents.backend)
+      start.founding = Founding(of: contents.owner.nodeID, with: data, contents.hardState)
     }
     let record = configuration.directory.contradiction
     start.contradiction = try record.read()

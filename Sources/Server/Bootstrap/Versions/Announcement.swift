@@ -1,6 +1,6 @@
 package import ApusBase
 import ApusCompatibility
-package import ApusConfiguration
+import ApusConfiguration
 package import RaftActor
 import StoreActor
 
@@ -34,42 +34,5 @@ extension PublishedMember {
     self.init(
       id: id, name: configuration.name,
       clientURLs: configuration.advertiseClientURLs.map(\.description))
-  }
-
-  fileprivate var introduction: Bytes? {
-    let request = EncodedAnnouncement(.member(nil), by: self)
-    // Nobody waits for the result, so any request ID will do that no other request has.
-    return request.legacy?.entry(id: ~id, repeating: request.kind, request.payload)
-  }
-
-  /// Repeats a client URL, which a configuration of Apus never does. The mark must be readable at an
-  /// etcd peer, and etcd keeps only a name and the URLs, as they are (`UpdateAttributes` in
-  /// membership/cluster.go). The regular announcement replaces it.
-  fileprivate var provisional: Self {
-    Self(id: id, name: name, clientURLs: clientURLs + clientURLs.suffix(1))
-  }
-}
-
-extension MemberRecord {
-  /// Whether it is listed only by its provisional introduction as a first leader.
-  var isProvisional: Bool { Set(clientURLs).count < clientURLs.count }
-}
-
-extension StartingPoint {
-  /// Tells Raft whether this member is new, and how it introduces itself. The entry has both forms,
-  /// because the member does not know its peers' releases yet.
-  ///
-  /// A member that joins has no introduction before it holds its own addition. While it waits for its
-  /// data, it must not count as started, and may begin again with an empty directory.
-  package func introduce(
-    _ configuration: MemberConfiguration, in raft: inout RaftCore.Configuration
-  ) {
-    raft.isNew = isUnlisted
-    guard needsIntroduction else { return }
-    let own = PublishedMember(peers.local, configuration)
-    guard let plain = own.introduction, let provisional = own.provisional.introduction else {
-      return
-    }
-    raft.introduction = .init(plain: plain, provisional: provisional)
   }
 }

@@ -42,11 +42,6 @@ package struct PeerState: Sendable {
   package let origin: String?
   /// Nil for etcd.
   package let history: HistoryReport?
-
-  /// A member publishes its client URLs before it serves, so they prove that it has run.
-  package func hasSeenRun(of member: MemberID) -> Bool {
-    members.contains { $0.id == member && !$0.clientURLs.isEmpty }
-  }
 }
 
 extension ProtocolRuntime {

@@ -147,7 +147,7 @@ final class MemberPeerHost: PeerHost {
 
   func removedFromCluster(accordingTo peer: MemberID) {
     protocols.peerGuard.runtime.spawn { [self] in
-      if try await protocols.peerGuard.believesRemoval(reportedBy: peer) {
+      if try await protocols.peerGuard.removals.believesRemoval(reportedBy: peer) {
         supervisor.send(.removed)
       }
     }

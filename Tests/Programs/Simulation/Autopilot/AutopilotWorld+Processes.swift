@@ -31,7 +31,8 @@ extension AutopilotWorld {
     start.contradiction = data.contradiction
     if data.readableWAL?.isAtFounding == true, data.entries.count > 1 {
       let empty = KeyValueHash(hash: 0, revision: 1, compactRevision: 0)
-      start.founding = FoundingData(hash: empty, hasLeases: false, fingerprint: 0)
+      let initial = FoundingData(hash: empty, hasLeases: false, fingerprint: 0)
+      start.founding = Founding(of: data.id, with: initial, data.hardState)
     }
     start.introduce(process.configuration, in: &settings)
     let core = RaftCore(
