@@ -86,7 +86,8 @@ extension Etcdserverpb_Member {
     id = record.id
     name = record.name
     peerUrls = record.peerURLs
-    clientUrls = record.clientURLs
+    // A repeated URL marks the provisional listing of a first leader, which only its peers need.
+    for url in record.clientURLs where !clientUrls.contains(url) { clientUrls.append(url) }
     isLearner = record.isLearner
   }
 }

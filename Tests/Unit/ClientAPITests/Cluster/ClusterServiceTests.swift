@@ -41,6 +41,11 @@ import Testing
       .adding(MemberRecord(id: 9, peerURLs: [])), maxLearners: 1)
   }
 
+  @Test func aProvisionalListingShowsEachClientURLOnce() {
+    let record = MemberRecord(id: 2, peerURLs: [], clientURLs: ["b", "a", "a"])
+    #expect(Etcdserverpb_Member(record).clientUrls == ["b", "a"])
+  }
+
   @Test func anAddedMemberIsInTheAnswer() throws {
     server.join(2, 3)
     let client = try server.call(.memberAdd, learner()).client
