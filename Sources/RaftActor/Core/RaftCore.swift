@@ -1,7 +1,7 @@
 public import ApusBase
 public import ApusScheduling
 
-/// One member's part in Raft: a function of its inputs.
+/// One member's Raft state machine, which is a deterministic function of its inputs.
 ///
 /// No I/O, no clock, no hidden randomness: time is `tick()`, the network is `step(_:)`, the disk is
 /// `persisted(_:)`. What is to be done comes out of `takeEffects()` in batches. Every call is
@@ -11,7 +11,7 @@ public import ApusScheduling
 /// <= written <= last, terms and commit never decrease, a committed entry is never replaced. While a
 /// snapshot waits to be installed, `applied` lags behind the base.
 ///
-/// Large for one type, so that these can be checked in one place whatever a step changes. Files go by subject.
+/// It is one large type, so that these can be checked in one place. Its extensions are split by subject.
 public struct RaftCore: Sendable {
   public struct Configuration: Sendable {
     public var id: MemberID
@@ -78,7 +78,7 @@ public struct RaftCore: Sendable {
     }
   }
 
-  /// Writes that the owner was told of and that are not yet known to be durable.
+  /// A batch of writes that the owner has taken, and has not yet reported as durable.
   struct PendingWrite: Sendable {
     var sequence: UInt64
     /// The log is durable up to here with this batch. Lowered when entries at or below are voided, so
@@ -101,9 +101,9 @@ public struct RaftCore: Sendable {
 
   // Pointers into the log.
   public internal(set) var applied: LogIndex
-  /// The owner was told to apply committed entries up to here.
+  /// The last committed entry that the owner has taken to apply.
   public internal(set) var applying: LogIndex
-  /// The owner was told to write entries up to here.
+  /// The last entry that the owner has taken to write.
   var written: LogIndex
   public internal(set) var durable: LogIndex
   var durableTerm: Term
@@ -157,7 +157,7 @@ public struct RaftCore: Sendable {
   var outReadStates: [ReadState] = []
   var outSnapshotWanted: [MemberID] = []
   var outEntriesWanted: [EntryRequest] = []
-  /// What has happened in elections. The owner empties it.
+  /// The events of elections since the owner last emptied this list.
   var notes: [ElectionNote] = []
   var lastHardState: HardState
   var lastSoftState: SoftState
@@ -289,7 +289,7 @@ public struct RaftCore: Sendable {
     return false
   }
 
-  /// Followers are to be told the commit index, whether or not there are entries for them.
+  /// Sends the commit index to the followers, even if there are no entries to carry it.
   public mutating func announceCommit() { announcesCommit = true }
 
   /// Requests prompt commit notifications for one election timeout, because watchers or

@@ -19,7 +19,7 @@ public struct Applicant: Sendable {
 
   public private(set) var ticket: Ticket
   public private(set) var obstacle: Obstacle
-  /// What the backup target has against a founding. It never keeps a process from joining.
+  /// Why the backup target forbids a founding. It never keeps a process from joining.
   public var backupObstacle: Obstacle?
   private let settings: AutopilotSettings
   private var generator: SeededGenerator

@@ -1,3 +1,5 @@
+import ApusBase
+
 // Whether the endpoints, the members and their flags describe one and the same cluster.
 
 extension Checkup {
@@ -43,7 +45,7 @@ extension Checkup {
     let id =
       answers.first?.identity.cluster ?? figures.members.lazy.compactMap(\.answer).first?.cluster
     outcome.seen =
-      id.map { "all members and endpoints that answer are in cluster \(String($0, radix: 16))" }
+      id.map { "all members and endpoints that answer are in cluster \($0.hex)" }
       ?? ""
     return outcome
   }
@@ -91,14 +93,13 @@ extension EndpointFigures.Identity {
   /// Why the two cannot belong to one cluster; nil if they can.
   fileprivate func conflict(with other: Self) -> String? {
     guard cluster == other.cluster else {
-      return "their cluster IDs are \(String(cluster, radix: 16)) and "
-        + String(other.cluster, radix: 16)
+      return "their cluster IDs are \(cluster.hex) and \(other.cluster.hex)"
     }
     // IDs are computed from flags, so hosts that start with the default flags all get the same.
     guard member != other.member else {
       let isOtherProcess =
         differ(clientURLs, other.clientURLs) || differ(startTime, other.startTime)
-      return isOtherProcess ? "two processes have the member ID \(String(member, radix: 16))" : nil
+      return isOtherProcess ? "two processes have the member ID \(member.hex)" : nil
     }
     // `--force-new-cluster` keeps the cluster ID.
     let isExcluded =

@@ -65,7 +65,7 @@ extension Checkup {
         outcome.warn(
           "\(member.label) is a learner that has caught up (\(NumberText.grouped(behind)) "
             + "entries behind) but does not vote",
-          "promote it to a voter: apusctl member promote \(String(member.id, radix: 16))")
+          "promote it to a voter: apusctl member promote \(member.id.hex)")
       }
     }
     let answers = figures.members.filter { $0.answer != nil }
@@ -145,7 +145,7 @@ extension Checkup {
     let failures = figures.reports.flatMap {
       figures.period(of: $0.metrics).counts.series("etcd_network_snapshot_send_failures")
     }
-    .filter { $0["To"] == String(member.id, radix: 16) }.reduce(0) { $0 + $1.value }
+    .filter { $0["To"] == member.id.hex }.reduce(0) { $0 + $1.value }
     guard failures > 1 else { return nil }
     return
       "\(counted(failures, "snapshot")) for \(member.label) failed, so its disk may lack space; its "
@@ -221,7 +221,7 @@ extension Checkup {
     if alarms.isEmpty { outcome.seen = "no active alarms" }
     for alarm in alarms {
       let name =
-        figures.members.first { $0.id == alarm.member }?.label ?? String(alarm.member, radix: 16)
+        figures.members.first { $0.id == alarm.member }?.label ?? alarm.member.hex
       outcome.warn("\(alarm.name) is raised by \(name)", advice(on: alarm), isCritical: true)
     }
     return outcome

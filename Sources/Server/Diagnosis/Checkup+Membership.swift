@@ -1,6 +1,7 @@
-// Whether the intended members vote, and whether all members apply the log alike.
-
+import ApusBase
 import ApusCompatibility
+
+// Whether the intended members vote, and whether all members apply the log alike.
 
 extension Checkup {
   static func membership(_ figures: ClusterFigures) -> Outcome {
@@ -54,14 +55,14 @@ extension Checkup {
   ) {
     func warn(_ dispute: Dispute, is claim: String) {
       outcome.warn(
-        "the member lists differ: \(String(dispute.id, radix: 16)) is \(claim) \(dispute.sides)",
+        "the member lists differ: \(dispute.id.hex) is \(claim) \(dispute.sides)",
         differingListsAdvice)
     }
     for dispute in figures.memberDisputes { warn(dispute, is: "a member") }
     for dispute in roleDisputes { warn(dispute, is: "a learner") }
     for member in figures.followersOfStrangers {
       outcome.warn(
-        "\(member.label) does not list its leader \(String(member.answer?.leader ?? 0, radix: 16))",
+        "\(member.label) does not list its leader \((member.answer?.leader ?? 0).hex)",
         "unless it is still catching up, the member lists differ; \(differingListsAdvice)")
     }
     let whole = figures.reportedLists.filter { $0.ids != nil }

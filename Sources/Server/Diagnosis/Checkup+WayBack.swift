@@ -64,7 +64,7 @@ extension Checkup {
     return outcome
   }
 
-  /// Only an operator knows whether such a copy is still needed, so it is named, but is no finding.
+  /// Only an operator knows whether such a copy is still needed, so it is listed without a warning.
   static func keptFiles(_ figures: ClusterFigures) -> Outcome {
     let members = figures.members.filter { $0.apusVersion != nil }
     var outcome = Outcome("copies")

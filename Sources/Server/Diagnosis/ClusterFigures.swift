@@ -57,7 +57,7 @@ public struct ClusterFigures: Sendable {
   /// Whether the member takes part in the cluster, even if the observer cannot reach it: it
   /// responds, or a member that has a leader is connected to it.
   public func isRunning(_ member: MemberFigures) -> Bool {
-    let id = String(member.id, radix: 16)
+    let id = member.id.hex
     return member.isResponsive
       || members.contains { witness in
         guard let metrics = witness.metrics, witness.answer?.leader != 0 else { return false }
@@ -154,7 +154,7 @@ public struct MemberFigures: Sendable {
   }
 
   /// How findings call it.
-  var label: String { name.isEmpty ? String(id, radix: 16) : name }
+  var label: String { name.isEmpty ? id.hex : name }
 
   public var answer: Status? { try? status.get() }
 

@@ -83,6 +83,7 @@ package protocol StandbyDisk: Sendable {
   func removeDownload()
 }
 
+/// Names the peers with which a member may compare and exchange data.
 package protocol KinSource: Sendable {
   /// The other members, without those that are strangers (see ``Kinship``).
   func peers() async -> [MemberRecord]

@@ -21,6 +21,7 @@ package struct MemberStorage: Sendable {
   package let base: SnapshotMetadata
   package let entries: [Entry]
   package let confState: ConfState
+  /// Whether this start has founded or joined the cluster.
   package let isNew: Bool
   package let start: StartingPoint
   /// The fingerprint of the data with which this member founded its cluster, if it is known.

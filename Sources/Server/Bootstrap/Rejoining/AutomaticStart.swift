@@ -43,7 +43,7 @@ package struct AutomaticStart: Sendable {
   private let examined: [String]
   private var lastSeen: [String]
   private var applicant: Applicant
-  /// What keeps the member from giving up its files.
+  /// Why the member must keep its files.
   private var objection: Obstacle?
   private var leaderlessSince: Instant?
 

@@ -12,8 +12,8 @@ package enum DirectoryState: Sendable {
 
 /// Why a member does not run on the files in its directory.
 ///
-/// It is derived again at every start, because what it rests on may change: a volume is mounted, or the
-/// peer that has called the member removed is stopped.
+/// It is derived again at every start, because the facts may change: a volume is mounted, or the peer
+/// that has reported the member's removal is stopped.
 package struct RejoinCause: Codable, Equatable, Sendable {
   package let reason: String
   /// Whether the rejoin counts as a repair.

@@ -7,10 +7,11 @@ import Synchronization
 
 /// Finds out whether the backup target holds the cluster that a process is about to found.
 ///
-/// It asks on a thread of its own, so that a target that hangs keeps nobody from joining a cluster.
+/// It lists the target on a thread of its own, so that a hung target does not keep the process from
+/// joining a cluster.
 final class BackupInquiry: Sendable {
-  /// Both the pause after a failure, and the time after which silence is reported.
-  private static let patience = Duration.seconds(3)
+  /// Both the delay before a retry, and the time after which a missing response is logged.
+  private static let timeout = Duration.seconds(3)
 
   private enum State {
     case idle
@@ -37,9 +38,9 @@ final class BackupInquiry: Sendable {
     switch state.withLock({ $0 }) {
     case .answered(let obstacle): return obstacle
     case .idle: ask(cluster, peerURLs)
-    case .failed(let time): if Instant.now - time > Self.patience { ask(cluster, peerURLs) }
+    case .failed(let time): if Instant.now - time > Self.timeout { ask(cluster, peerURLs) }
     case .asking(let time):
-      if Instant.now - time > Self.patience { report("it has not responded yet") }
+      if Instant.now - time > Self.timeout { report("it has not responded yet") }
     }
     return lastFailure.withLock { $0 == nil } ? .founders : .backupTarget
   }

@@ -54,7 +54,7 @@ public enum MemberProgram {
     }
   }
 
-  /// Descriptors that a member needs beside those of its clients.
+  /// The file descriptors that a member needs in addition to those of its clients.
   static let descriptorsReserved = 150
 
   private static func resourceProblem(_ configuration: MemberConfiguration) -> String? {

@@ -6,7 +6,7 @@ import EtcdAPI
 import RaftActor
 import StoreActor
 
-/// Has the compactor's compactions proposed by the client server, like those of an operator.
+/// Proposes the compactor's compactions through the client server, like those of an operator.
 struct MemberCompactorHost: CompactorHost {
   let compactor: Inbox<CompactorInput>
   let servers: ServerInboxes

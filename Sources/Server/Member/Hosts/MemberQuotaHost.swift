@@ -6,7 +6,7 @@ import ApusUsage
 import RaftActor
 import StoreActor
 
-/// Has the quota monitor's alarms proposed by the client server, like those of an operator.
+/// Proposes the quota monitor's alarms through the client server, like those of an operator.
 struct MemberQuotaHost: QuotaHost {
   let monitor: Inbox<QuotaInput>
   let servers: ServerInboxes
