@@ -2,7 +2,9 @@
 import Foundation
 import PackageDescription
 
-let settings: [SwiftSetting] = [
+// MARK: - Compiler settings
+
+let common: [SwiftSetting] = [
   .swiftLanguageMode(.v6),
   .enableUpcomingFeature("ExistentialAny"),
   .enableUpcomingFeature("InternalImportsByDefault"),
@@ -13,25 +15,67 @@ let settings: [SwiftSetting] = [
   .enableUpcomingFeature("InferIsolatedConformances"),
 ]
 
-/// For modules on the way of every request: callers in other modules inline their functions (docs/performance.md).
-/// It doubles a module's time to compile, and a package that others import may not ask for it, so scripts/build does.
-let inlining: [SwiftSetting] =
+/// A package that others import may not have unsafe flags, so only scripts/build turns them on.
+func releaseFlag(_ flag: String) -> [SwiftSetting] {
   Context.environment["APUS_INLINING"] == nil
-  ? [] : [.unsafeFlags(["-cross-module-optimization"], .when(configuration: .release))]
+    ? [] : [.unsafeFlags([flag], .when(configuration: .release))]
+}
+
+/// For modules on every request's path: callers in other modules inline their functions
+/// (docs/performance.md). It doubles a module's compile time.
+let inlined = common + releaseFlag("-cross-module-optimization")
 
 #if compiler(>=6.3)
-  /// For modules that run once, or wait for people: optimising them would take longer than it ever saves.
-  let unoptimised: [SwiftSetting] =
-    inlining.isEmpty ? [] : [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+  /// For modules that run once, or wait for people: optimising them takes longer than it saves.
+  let unoptimised = common + releaseFlag("-Onone")
 #else
   // Debian's Swift 6.2 aborts in UsePrespecialized when an unoptimised module imports an inlined one.
-  let unoptimised: [SwiftSetting] = []
+  let unoptimised = common
 #endif
 
-let protobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-protobuf")
-let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
-let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
-let histogram = Target.Dependency.product(name: "Histogram", package: "hdrhistogram-swift")
+// MARK: - From folders to targets
+
+/// Target names must be unique across a package and all its dependencies. So the folder `HTTP` is
+/// the module `ApusHTTP`, and `CZlib` is `CApusZlib`. Distinctive names stay as they are.
+func targetName(_ path: String) -> String {
+  let folder = path.components(separatedBy: "/").last!
+  if folder == "launcher" { return "ApusLauncher" }
+  if folder.first!.isLowercase || folder.hasSuffix("Tests") { return folder }
+  if ["EtcdAPI", "EtcdClient", "RaftActor", "StoreActor"].contains(folder) { return folder }
+  let isC = folder.hasPrefix("C") && folder.dropFirst().first?.isUppercase == true
+  return isC ? "CApus" + folder.dropFirst() : "Apus" + folder
+}
+
+/// - Parameter names: the folders of our modules and the products of packages, separated by spaces.
+func modules(_ names: String) -> [Target.Dependency] {
+  let packages = [
+    "SwiftProtobuf": "swift-protobuf", "ArgumentParser": "swift-argument-parser",
+    "Logging": "swift-log", "Histogram": "hdrhistogram-swift",
+  ]
+  return names.split(whereSeparator: \.isWhitespace).map(String.init).map { name in
+    packages[name].map { .product(name: name, package: $0) } ?? .byName(name: targetName(name))
+  }
+}
+
+func system(_ path: String, pkgConfig: String? = nil, apt: String? = nil) -> Target {
+  .systemLibrary(
+    name: targetName(path), path: path, pkgConfig: pkgConfig, providers: apt.map { [.apt([$0])] })
+}
+
+func library(_ path: String, _ settings: [SwiftSetting]? = common, imports: String = "") -> Target {
+  .target(
+    name: targetName(path), dependencies: modules(imports), path: path, swiftSettings: settings)
+}
+
+func program(_ path: String, _ settings: [SwiftSetting] = common, imports: String) -> Target {
+  .executableTarget(
+    name: targetName(path), dependencies: modules(imports), path: path, swiftSettings: settings)
+}
+
+func tests(_ name: String, imports: String) -> Target {
+  .testTarget(
+    name: name, dependencies: modules(imports), path: "Tests/Unit/\(name)", swiftSettings: common)
+}
 
 func hasHeader(_ name: String) -> Bool {
   "/usr/include:/usr/local/include:\(Context.environment["CPATH"] ?? "")".split(separator: ":")
@@ -39,26 +83,181 @@ func hasHeader(_ name: String) -> Bool {
 }
 
 /// Debian 12 has only http-parser, and Arch has only its successor, llhttp.
-let httpParser: Target =
-  hasHeader("llhttp.h") && !hasHeader("http_parser.h")
-  ? .systemLibrary(name: "CApusLLHTTP", path: "Sources/CLibraries/CLLHTTP")
-  : .systemLibrary(name: "CApusHTTPParser", path: "Sources/CLibraries/CHTTPParser")
+let httpParser = hasHeader("llhttp.h") && !hasHeader("http_parser.h") ? "CLLHTTP" : "CHTTPParser"
 
-func unitTests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-  .testTarget(
-    name: name, dependencies: dependencies, path: "Tests/Unit/\(name)", swiftSettings: settings)
-}
+// MARK: - Targets
+
+// Each target follows those that it imports. docs/ARCHITECTURE.md says what the modules do.
+// swift-format-ignore
+let targets: [Target] = [
+  system("Sources/CLibUV", pkgConfig: "libuv", apt: "libuv1-dev"),
+  system("Sources/CLibraries/CNGHTTP2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev"),
+  system("Sources/CLibraries/CLMDB", apt: "liblmdb-dev"),
+  system("Sources/CLibraries/COpenSSL", pkgConfig: "libssl", apt: "libssl-dev"),
+  system("Sources/CLibraries/CCrypt", apt: "libcrypt-dev"),
+  system("Sources/CLibraries/CZlib", pkgConfig: "zlib", apt: "zlib1g-dev"),
+  system("Sources/CLibraries/\(httpParser)"),
+  system("Sources/CLibraries/CLibYAML", pkgConfig: "yaml-0.1", apt: "libyaml-dev"),
+  system("Sources/CLibraries/CZstd", pkgConfig: "libzstd", apt: "libzstd-dev"),
+  system("Sources/CLibraries/CExpat", apt: "libexpat1-dev"),
+  system("Sources/CLibraries/CCurl", apt: "libcurl4-openssl-dev"),
+  system("Sources/CLibraries/CResolver"),
+  system("Sources/CLibraries/CIntrinsics"),
+  library("Sources/CLibraries/COpenSSLStart", nil, imports: "COpenSSL"),
+  library("Sources/CLibraries/CProcess", nil),
+  library("Sources/CLibraries/CCrash", nil),
+  library("Sources/CLibraries/CSampler", nil, imports: "CCrash"),
+  .plugin(name: "ApusEmbedUI", capability: .buildTool(), path: "Plugins/EmbedUI"),
+
+  library("Sources/Support/Base", inlined, imports: "CIntrinsics"),
+  library("Sources/Support/EtcdAPI", [.swiftLanguageMode(.v6)], imports: "Base SwiftProtobuf"),
+  library("Sources/Support/YAML", imports: "CLibYAML"),
+  library("Sources/Support/Compatibility", imports: "Base"),
+  library("Sources/Support/Scheduling", inlined, imports: "Base"),
+  library("Sources/Actors", inlined, imports: "Base Scheduling CLibUV CResolver"),
+  // COpenSSLStart is linked but not imported: it runs before `main`.
+  library("Sources/Support/TLS", imports: "Base Actors COpenSSL COpenSSLStart"),
+  library("Sources/Support/HTTP", inlined, imports: "Base Scheduling CNGHTTP2 CZlib"),
+  // Separate from HTTP, so that EtcdClient does not need the C parser.
+  library("Sources/Support/HTTP1", imports: "Base HTTP \(httpParser)"),
+  library("Sources/Support/Observability", inlined, imports: "Base Compatibility Actors HTTP"),
+  library("Sources/RaftActor", inlined, imports: "Base Scheduling Actors CIntrinsics"),
+  library("Sources/Server/Storage", inlined, imports:
+    "Base Actors RaftActor CLMDB COpenSSL CIntrinsics"),
+  library("Sources/Server/Usage", imports: "Base"),
+  library("Sources/StoreActor", inlined, imports:
+    "Base EtcdAPI Compatibility Scheduling Actors RaftActor Storage Usage CCrypt SwiftProtobuf"),
+  library("Sources/EtcdClient", imports:
+    "Base EtcdAPI Actors TLS HTTP CNGHTTP2 SwiftProtobuf Logging"),
+  library("Sources/Server/Backup", imports:
+    "Base YAML Actors RaftActor Storage StoreActor COpenSSL CZstd CExpat CCurl"),
+  library("Sources/Server/Configuration", imports:
+    "Base YAML Compatibility Scheduling Actors TLS Observability COpenSSL"),
+  library("Sources/Server/DataDirectory", imports:
+    "Base Compatibility Observability RaftActor Storage StoreActor Configuration"),
+  library("Sources/Server/PeerTransport", imports:
+    "Base Compatibility Scheduling Actors TLS HTTP HTTP1 Observability RaftActor Configuration"),
+  library("Sources/Server/Integrity", imports: """
+    Base EtcdAPI Scheduling Actors HTTP Observability RaftActor Storage StoreActor Configuration
+    DataDirectory PeerTransport SwiftProtobuf
+    """),
+  library("Sources/Server/Autopilot", imports:
+    "Base Compatibility Observability RaftActor StoreActor Configuration PeerTransport"),
+  library("Sources/Server/Bootstrap", imports: """
+    Base Compatibility Actors TLS Observability RaftActor Storage StoreActor EtcdClient
+    Configuration DataDirectory PeerTransport Integrity Autopilot
+    """),
+  library("Sources/Server/Diagnosis", unoptimised, imports: "Base Compatibility Usage"),
+  library("Sources/Server/Profiling", imports: "Base HTTP CZlib CSampler"),
+  .target(name: "ApusClientAPI", dependencies: modules("""
+    Base EtcdAPI Compatibility Scheduling Actors TLS HTTP HTTP1 Observability RaftActor Storage
+    Usage StoreActor Configuration Diagnosis Profiling COpenSSL SwiftProtobuf
+    """),
+    path: "Sources/Server/ClientAPI", exclude: ["Pages/UI"], swiftSettings: common,
+    plugins: ["ApusEmbedUI"]),
+  library("Sources/Server/Member", imports: """
+    Base EtcdAPI Compatibility Scheduling Actors TLS HTTP HTTP1 Observability RaftActor Storage
+    Usage StoreActor EtcdClient Backup Configuration DataDirectory PeerTransport Integrity Autopilot
+    Bootstrap Diagnosis ClientAPI CProcess SwiftProtobuf
+    """),
+  library("Sources/Tools/CommandKit", imports: "Base Compatibility CCrash"),
+  library("Sources/Tools/Certificates", unoptimised, imports: "Base TLS Configuration"),
+  library("Sources/Tools/TCPGateway", unoptimised, imports:
+    "Base Actors Observability Configuration CommandKit"),
+  library("Sources/Tools/GRPCProxy", imports: """
+    Base EtcdAPI Scheduling Actors TLS HTTP HTTP1 Observability EtcdClient Configuration ClientAPI
+    CommandKit TCPGateway SwiftProtobuf Logging
+    """),
+  library("Sources/Tools/SnapshotCommands", imports: """
+    Base Actors Observability RaftActor Storage StoreActor Backup Configuration DataDirectory
+    CommandKit
+    """),
+
+  program("Sources/Server/apus", imports:
+    "Base Configuration Member CommandKit TCPGateway GRPCProxy CCrash"),
+  program("Sources/Tools/apusctl", imports: """
+    Base EtcdAPI Actors TLS HTTP HTTP1 Storage Usage StoreActor EtcdClient Backup Diagnosis
+    CommandKit SnapshotCommands CProcess SwiftProtobuf
+    """),
+  program("Sources/Tools/apusutl", imports: """
+    Base EtcdAPI Compatibility Actors TLS Observability RaftActor Storage StoreActor Backup
+    Configuration DataDirectory PeerTransport CommandKit Certificates SnapshotCommands CZlib
+    SwiftProtobuf
+    """),
+  program("Sources/launcher", unoptimised, imports: """
+    Base EtcdAPI Actors TLS HTTP HTTP1 Observability EtcdClient Configuration Certificates CProcess
+    CCrash SwiftProtobuf ArgumentParser
+    """),
+  program("Sources/Tools/apus-bench", imports:
+    "Base EtcdAPI Actors TLS HTTP EtcdClient CCrash ArgumentParser Histogram"),
+
+  library("Tests/Programs/Simulation", imports: """
+    Base EtcdAPI Compatibility Scheduling Actors HTTP Observability RaftActor Storage Usage
+    StoreActor Backup Configuration DataDirectory PeerTransport Integrity Autopilot Bootstrap
+    ClientAPI SwiftProtobuf
+    """),
+  program("Tests/Programs/simulate", imports: "Base Simulation ArgumentParser"),
+  program("Tests/Programs/fuzz", imports: """
+    Base EtcdAPI HTTP HTTP1 RaftActor Storage StoreActor EtcdClient Backup Configuration ClientAPI
+    Simulation SwiftProtobuf ArgumentParser
+    """),
+  program("Tests/Programs/hot-paths", imports:
+    "Base EtcdAPI HTTP StoreActor EtcdClient SwiftProtobuf"),
+  program("Tests/Programs/client-examples", imports: "EtcdClient Logging"),
+
+  .target(name: "ApusTestSupport", dependencies: modules("Base Actors"),
+    path: "Tests/Unit/Support", swiftSettings: common),
+  tests("BaseTests", imports: "Base EtcdAPI SwiftProtobuf"),
+  tests("CompatibilityTests", imports: "Base Compatibility"),
+  tests("YAMLTests", imports: "YAML"),
+  tests("ActorsTests", imports: "Base Actors"),
+  tests("SchedulingTests", imports: "Base Scheduling"),
+  tests("TLSTests", imports: "Base Actors TLS"),
+  tests("HTTPTests", imports: "Base Scheduling HTTP HTTP1 TestSupport CNGHTTP2"),
+  tests("HTTP1Tests", imports: "Base HTTP HTTP1"),
+  tests("RaftActorTests", imports: "Base Actors RaftActor TestSupport"),
+  tests("StorageTests", imports: "Base RaftActor Storage StoreActor TestSupport"),
+  tests("StoreActorTests", imports: """
+    Base EtcdAPI Compatibility Scheduling Actors RaftActor Storage Usage StoreActor TestSupport
+    SwiftProtobuf
+    """),
+  tests("UsageTests", imports: "Base Usage"),
+  tests("BackupTests", imports: "Base RaftActor Storage StoreActor Backup"),
+  tests("ObservabilityTests", imports: "Base Observability"),
+  tests("ConfigurationTests", imports: "Base Actors Observability Configuration"),
+  tests("TCPGatewayTests", imports: "Actors TCPGateway"),
+  tests("DataDirectoryTests", imports: "Base RaftActor Storage Configuration DataDirectory"),
+  tests("AutopilotTests", imports: "Base RaftActor StoreActor PeerTransport Autopilot"),
+  tests("PeerTransportTests", imports:
+    "Base Compatibility Actors HTTP HTTP1 Observability RaftActor PeerTransport TestSupport"),
+  tests("ClientAPITests", imports: """
+    Base EtcdAPI Compatibility Scheduling Actors HTTP HTTP1 Observability RaftActor Storage Usage
+    StoreActor Configuration ClientAPI TestSupport SwiftProtobuf
+    """),
+  tests("IntegrityTests", imports: "Base HTTP StoreActor PeerTransport Integrity TestSupport"),
+  tests("BootstrapTests", imports: """
+    Base Compatibility Actors HTTP Observability RaftActor Storage StoreActor Configuration
+    DataDirectory PeerTransport Integrity Autopilot Bootstrap
+    """),
+  tests("MemberTests", imports:
+    "Base Compatibility Actors Observability RaftActor StoreActor Diagnosis ClientAPI Member"),
+  tests("EtcdClientTests", imports:
+    "Base EtcdAPI Actors HTTP EtcdClient TestSupport SwiftProtobuf Logging"),
+  tests("DiagnosisTests", imports: "Base Usage Diagnosis"),
+  tests("ProfilingTests", imports: "Profiling"),
+  tests("ApusctlTests", imports: "Base EtcdAPI Actors EtcdClient CommandKit apusctl"),
+  tests("SnapshotCommandsTests", imports: "Configuration CommandKit SnapshotCommands"),
+  tests("ApusutlTests", imports: "Base RaftActor Storage StoreActor Backup CommandKit apusutl"),
+  tests("SimulationTests", imports: "Base RaftActor StoreActor Simulation"),
+  tests("launcherTests", imports: "Base Actors Configuration launcher TestSupport ArgumentParser"),
+]
 
 let package = Package(
   name: "Apus",
-  products: [
-    .library(name: "EtcdClient", targets: ["EtcdClient"]),
-    .executable(name: "apus", targets: ["apus"]),
-    .executable(name: "apusctl", targets: ["apusctl"]),
-    .executable(name: "apusutl", targets: ["apusutl"]),
-    .executable(name: "launcher", targets: ["ApusLauncher"]),
-    .executable(name: "apus-bench", targets: ["apus-bench"]),
-  ],
+  products: [.library(name: "EtcdClient", targets: ["EtcdClient"])]
+    + ["apus", "apusctl", "apusutl", "launcher", "apus-bench"].map {
+      .executable(name: $0, targets: [targetName($0)])
+    },
   dependencies: [
     // No exact versions, because a package that imports EtcdClient inherits every requirement here.
     .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0"),
@@ -66,425 +265,13 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
     .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
   ],
-  targets: [
-    // SwiftPM needs target names to be unique across a package and all its dependencies. A target
-    // whose folder has a common name (HTTP, CZlib) therefore has "Apus" in its own.
-
-    // System libraries: a header and a module map each.
-    .systemLibrary(
-      name: "CApusLibUV", path: "Sources/CLibUV", pkgConfig: "libuv",
-      providers: [.apt(["libuv1-dev"])]),
-    .systemLibrary(
-      name: "CApusNGHTTP2", path: "Sources/CLibraries/CNGHTTP2", pkgConfig: "libnghttp2",
-      providers: [.apt(["libnghttp2-dev"])]),
-    .systemLibrary(
-      name: "CApusLMDB", path: "Sources/CLibraries/CLMDB", providers: [.apt(["liblmdb-dev"])]),
-    .systemLibrary(
-      name: "CApusOpenSSL", path: "Sources/CLibraries/COpenSSL", pkgConfig: "libssl",
-      providers: [.apt(["libssl-dev"])]),
-    .target(
-      name: "CApusOpenSSLStart", dependencies: ["CApusOpenSSL"],
-      path: "Sources/CLibraries/COpenSSLStart"),
-    .systemLibrary(
-      name: "CApusCrypt", path: "Sources/CLibraries/CCrypt", providers: [.apt(["libcrypt-dev"])]),
-    .systemLibrary(
-      name: "CApusZlib", path: "Sources/CLibraries/CZlib", pkgConfig: "zlib",
-      providers: [.apt(["zlib1g-dev"])]
-    ),
-    httpParser,
-    .systemLibrary(
-      name: "CApusLibYAML", path: "Sources/CLibraries/CLibYAML", pkgConfig: "yaml-0.1",
-      providers: [.apt(["libyaml-dev"])]),
-    .systemLibrary(
-      name: "CApusZstd", path: "Sources/CLibraries/CZstd", pkgConfig: "libzstd",
-      providers: [.apt(["libzstd-dev"])]),
-    .systemLibrary(
-      name: "CApusExpat", path: "Sources/CLibraries/CExpat", providers: [.apt(["libexpat1-dev"])]),
-    .systemLibrary(
-      name: "CApusCurl", path: "Sources/CLibraries/CCurl",
-      providers: [.apt(["libcurl4-openssl-dev"])]),
-    .systemLibrary(name: "CApusResolver", path: "Sources/CLibraries/CResolver"),
-    .systemLibrary(name: "CApusIntrinsics", path: "Sources/CLibraries/CIntrinsics"),
-    .target(name: "CApusProcess", path: "Sources/CLibraries/CProcess"),
-    .target(name: "CApusCrash", path: "Sources/CLibraries/CCrash"),
-    .target(
-      name: "CApusSampler", dependencies: ["CApusCrash"], path: "Sources/CLibraries/CSampler"),
-    .plugin(name: "ApusEmbedUI", capability: .buildTool(), path: "Plugins/EmbedUI"),
-
-    // Libraries, lowest first: each imports only what stands above it here.
-    .target(
-      name: "ApusBase", dependencies: ["CApusIntrinsics"], path: "Sources/Support/Base",
-      swiftSettings: settings + inlining),
-    .target(
-      name: "EtcdAPI", dependencies: ["ApusBase", protobuf],
-      path: "Sources/Support/EtcdAPI", swiftSettings: [.swiftLanguageMode(.v6)]),
-    .target(
-      name: "ApusYAML", dependencies: ["CApusLibYAML"], path: "Sources/Support/YAML",
-      swiftSettings: settings),
-    // What etcd's releases do differently, and how members agree on whose rules they follow.
-    .target(
-      name: "ApusCompatibility", dependencies: ["ApusBase"], path: "Sources/Support/Compatibility",
-      swiftSettings: settings),
-    // Flow control: fair queues, budgets and their limits.
-    .target(
-      name: "ApusScheduling", dependencies: ["ApusBase"], path: "Sources/Support/Scheduling",
-      swiftSettings: settings + inlining),
-    .target(
-      name: "ApusActors",
-      dependencies: [
-        "ApusBase", "ApusScheduling", "CApusIntrinsics", "CApusLibUV", "CApusResolver",
-      ],
-      path: "Sources/Actors", swiftSettings: settings + inlining),
-    .target(
-      name: "ApusTLS",
-      dependencies: ["ApusBase", "ApusActors", "CApusOpenSSL", "CApusOpenSSLStart"],
-      path: "Sources/Support/TLS", swiftSettings: settings),
-    .target(
-      name: "ApusHTTP",
-      dependencies: ["ApusScheduling", "ApusBase", "CApusNGHTTP2", "CApusZlib"],
-      path: "Sources/Support/HTTP", swiftSettings: settings + inlining),
-    // Parses HTTP/1.1. It is separate so that EtcdClient does not need the C parser.
-    .target(
-      name: "ApusHTTP1", dependencies: ["ApusBase", "ApusHTTP", .byName(name: httpParser.name)],
-      path: "Sources/Support/HTTP1", swiftSettings: settings),
-    .target(
-      name: "RaftActor",
-      dependencies: ["ApusBase", "ApusScheduling", "ApusActors", "CApusIntrinsics"],
-      swiftSettings: settings + inlining),
-    // The store's files: LMDB, the value log, snapshot files and checksums.
-    .target(
-      name: "ApusStorage",
-      dependencies: [
-        "ApusBase", "ApusActors", "RaftActor", "CApusIntrinsics", "CApusLMDB", "CApusOpenSSL",
-      ],
-      path: "Sources/Server/Storage", swiftSettings: settings + inlining),
-    // Usage reports and the rules of prefix quotas, for the server and apusctl.
-    .target(
-      name: "ApusUsage", dependencies: ["ApusBase"], path: "Sources/Server/Usage",
-      swiftSettings: settings),
-    .target(
-      name: "StoreActor",
-      dependencies: [
-        "ApusScheduling", "ApusBase", "ApusCompatibility", "EtcdAPI", "ApusActors", "RaftActor",
-        "ApusStorage",
-        "ApusUsage", "CApusCrypt", protobuf,
-      ],
-      swiftSettings: settings + inlining),
-    // Continuous backup: the archive's format, its targets, the archiver and the replay.
-    .target(
-      name: "ApusBackup",
-      dependencies: [
-        "ApusBase", "ApusActors", "ApusYAML", "RaftActor", "ApusStorage", "StoreActor", "CApusCurl",
-        "CApusExpat", "CApusOpenSSL", "CApusZstd",
-      ],
-      path: "Sources/Server/Backup", swiftSettings: settings),
-    .target(
-      name: "ApusObservability",
-      dependencies: ["ApusBase", "ApusCompatibility", "ApusActors", "ApusHTTP"],
-      path: "Sources/Support/Observability", swiftSettings: settings + inlining),
-    .target(
-      name: "ApusConfiguration",
-      dependencies: [
-        "ApusScheduling", "ApusBase", "ApusCompatibility", "ApusActors", "ApusObservability",
-        "ApusTLS", "ApusYAML",
-        "CApusOpenSSL",
-      ],
-      path: "Sources/Server/Configuration", swiftSettings: settings),
-    // Says what a data directory is and what may be done with it, for apus and apusutl.
-    .target(
-      name: "ApusDataDirectory",
-      dependencies: [
-        "ApusBase", "ApusCompatibility", "ApusObservability", "ApusConfiguration", "RaftActor",
-        "ApusStorage",
-        "StoreActor",
-      ],
-      path: "Sources/Server/DataDirectory", swiftSettings: settings),
-    .target(
-      name: "ApusPeerTransport",
-      dependencies: [
-        "ApusBase", "ApusCompatibility", "ApusScheduling", "ApusActors", "ApusTLS", "ApusHTTP",
-        "ApusHTTP1",
-        "ApusObservability", "ApusConfiguration", "RaftActor",
-      ],
-      path: "Sources/Server/PeerTransport", swiftSettings: settings),
-    // Finds damage and divergence in a member's data, and repairs them from other members.
-    .target(
-      name: "ApusIntegrity",
-      dependencies: [
-        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusHTTP", "ApusObservability",
-        "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor", "ApusDataDirectory",
-        "ApusPeerTransport", protobuf,
-      ],
-      path: "Sources/Server/Integrity", swiftSettings: settings),
-    // Makes membership changes and leadership transfers.
-    .target(
-      name: "ApusAutopilot",
-      dependencies: [
-        "ApusBase", "ApusCompatibility", "ApusObservability", "ApusConfiguration", "RaftActor",
-        "StoreActor",
-        "ApusPeerTransport",
-      ],
-      path: "Sources/Server/Autopilot", swiftSettings: settings),
-    .target(
-      name: "EtcdClient",
-      dependencies: [
-        "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "CApusNGHTTP2", protobuf,
-        logging,
-      ],
-      swiftSettings: settings),
-    // How a process becomes a member: it founds, joins, rejoins, restarts or is forced.
-    .target(
-      name: "ApusBootstrap",
-      dependencies: [
-        "ApusBase", "ApusCompatibility", "ApusActors", "ApusHTTP", "ApusObservability",
-        "ApusConfiguration", "RaftActor",
-        "ApusStorage", "StoreActor", "ApusDataDirectory", "ApusPeerTransport", "ApusIntegrity",
-        "ApusAutopilot", "ApusTLS", "EtcdClient",
-      ],
-      path: "Sources/Server/Bootstrap", swiftSettings: settings),
-    // Judges a cluster by its figures, for apusctl and the page.
-    .target(
-      name: "ApusDiagnosis", dependencies: ["ApusBase", "ApusCompatibility", "ApusUsage"],
-      path: "Sources/Server/Diagnosis",
-      swiftSettings: settings + unoptimised),
-    // Samples CPU time, and writes profiles for `go tool pprof`.
-    .target(
-      name: "ApusProfiling", dependencies: ["ApusBase", "ApusHTTP", "CApusSampler", "CApusZlib"],
-      path: "Sources/Server/Profiling", swiftSettings: settings),
-    .target(
-      name: "ApusClientAPI",
-      dependencies: [
-        "ApusScheduling", "ApusBase", "ApusCompatibility", "EtcdAPI", "ApusActors", "ApusTLS",
-        "ApusHTTP", "ApusHTTP1",
-        "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
-        "ApusUsage", "ApusDiagnosis", "ApusProfiling", "CApusOpenSSL", protobuf,
-      ],
-      path: "Sources/Server/ClientAPI",
-      exclude: ["Pages/UI"], swiftSettings: settings, plugins: ["ApusEmbedUI"]),
-    .target(
-      name: "ApusMember",
-      dependencies: [
-        "ApusScheduling", "ApusBase", "ApusCompatibility", "EtcdAPI", "ApusActors", "ApusTLS",
-        "ApusHTTP", "ApusHTTP1",
-        "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
-        "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
-        "ApusUsage", "ApusDiagnosis", "ApusIntegrity", "ApusBootstrap", "EtcdClient",
-        "CApusIntrinsics",
-        "CApusProcess", protobuf,
-      ],
-      path: "Sources/Server/Member", swiftSettings: settings),
-
-    // What the command line tools share: flags, help, forms of output.
-    .target(
-      name: "ApusCommandKit", dependencies: ["ApusBase", "ApusCompatibility", "CApusCrash"],
-      path: "Sources/Tools/CommandKit",
-      swiftSettings: settings),
-    // A certificate authority for one cluster, for apusutl and the launcher.
-    .target(
-      name: "ApusCertificates", dependencies: ["ApusBase", "ApusTLS", "ApusConfiguration"],
-      path: "Sources/Tools/Certificates", swiftSettings: settings + unoptimised),
-    // The TCP proxy `apus gateway`. ApusActors does the work for each byte.
-    .target(
-      name: "ApusTCPGateway",
-      dependencies: [
-        "ApusBase", "ApusActors", "ApusObservability", "ApusConfiguration", "ApusCommandKit",
-      ],
-      path: "Sources/Tools/TCPGateway", swiftSettings: settings + unoptimised),
-    // `apus grpc-proxy`, which relays each call.
-    .target(
-      name: "ApusGRPCProxy",
-      dependencies: [
-        "ApusBase", "ApusScheduling", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
-        "ApusObservability", "ApusConfiguration", "ApusCommandKit", "ApusTCPGateway", "EtcdClient",
-        "ApusClientAPI",
-        protobuf, logging,
-      ],
-      path: "Sources/Tools/GRPCProxy", swiftSettings: settings),
-    // Commands on snapshot files that more than one of them has.
-    .target(
-      name: "ApusSnapshotCommands",
-      dependencies: [
-        "ApusBase", "ApusActors", "ApusCommandKit", "ApusObservability", "ApusConfiguration",
-        "RaftActor", "ApusStorage", "StoreActor", "ApusDataDirectory", "ApusBackup",
-      ],
-      path: "Sources/Tools/SnapshotCommands", swiftSettings: settings),
-
-    .target(
-      name: "ApusSimulation",
-      dependencies: [
-        "ApusScheduling", "ApusBase", "ApusCompatibility", "EtcdAPI", "ApusActors", "ApusHTTP",
-        "ApusObservability",
-        "RaftActor", "ApusStorage", "StoreActor", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
-        "ApusConfiguration", "ApusDataDirectory", "ApusPeerTransport", "ApusIntegrity",
-        "ApusBootstrap", "ApusUsage", protobuf,
-      ],
-      path: "Tests/Programs/Simulation", swiftSettings: settings),
-
-    // Programs.
-    .executableTarget(
-      name: "apus",
-      dependencies: [
-        "ApusBase", "ApusMember", "ApusConfiguration", "ApusCommandKit", "ApusTCPGateway",
-        "ApusGRPCProxy", "CApusCrash",
-      ],
-      path: "Sources/Server/apus", swiftSettings: settings),
-    .executableTarget(
-      name: "apusctl",
-      dependencies: [
-        "ApusCommandKit", "ApusDiagnosis", "ApusSnapshotCommands", "EtcdClient", "EtcdAPI",
-        "ApusBase", "ApusActors", "ApusBackup", "ApusTLS", "ApusHTTP", "ApusHTTP1", "ApusUsage",
-        "ApusStorage", "CApusProcess", protobuf,
-      ],
-      path: "Sources/Tools/apusctl", swiftSettings: settings),
-    .executableTarget(
-      name: "apusutl",
-      dependencies: [
-        "ApusCommandKit", "ApusSnapshotCommands", "ApusDataDirectory", "ApusConfiguration",
-        "ApusCertificates", "ApusTLS", "ApusObservability", "ApusBackup", "RaftActor",
-        "ApusStorage", "StoreActor", "EtcdAPI", "ApusBase", "ApusCompatibility", "ApusActors",
-        "ApusPeerTransport",
-        "CApusZlib", protobuf,
-      ],
-      path: "Sources/Tools/apusutl", swiftSettings: settings),
-    .executableTarget(
-      name: "ApusLauncher",
-      dependencies: [
-        "ApusActors", "ApusBase", "ApusTLS", "EtcdAPI", "EtcdClient", "ApusConfiguration",
-        "ApusCertificates", "ApusHTTP", "ApusHTTP1", "ApusObservability", "CApusCrash",
-        "CApusProcess", arguments, protobuf,
-      ],
-      path: "Sources/launcher", swiftSettings: settings + unoptimised),
-    .executableTarget(
-      name: "apus-bench",
-      dependencies: [
-        "ApusActors", "ApusBase", "EtcdAPI", "EtcdClient", "ApusHTTP", "ApusTLS", "CApusCrash",
-        arguments, histogram,
-      ],
-      path: "Sources/Tools/apus-bench", swiftSettings: settings),
-    .executableTarget(
-      name: "simulate", dependencies: ["ApusSimulation", "ApusBase", arguments],
-      path: "Tests/Programs/simulate", swiftSettings: settings),
-    .executableTarget(
-      name: "fuzz",
-      dependencies: [
-        "ApusBase", "EtcdAPI", "EtcdClient", "ApusHTTP", "ApusHTTP1", "RaftActor", "ApusStorage",
-        "StoreActor", "ApusConfiguration", "ApusClientAPI", "ApusBackup", "ApusSimulation",
-        protobuf, arguments,
-      ],
-      path: "Tests/Programs/fuzz", swiftSettings: settings),
-
-    // Counted by scripts/test budget.
-    .executableTarget(
-      name: "hot-paths",
-      dependencies: [
-        "ApusBase", "EtcdAPI", "EtcdClient", "ApusHTTP", "RaftActor", "StoreActor", protobuf,
-      ],
-      path: "Tests/Programs/hot-paths", swiftSettings: settings),
-
-    // What the client's pages show, run by Tests/Process/System/API/test_client.py.
-    .executableTarget(
-      name: "client-examples", dependencies: ["EtcdClient", logging],
-      path: "Tests/Programs/client-examples",
-      swiftSettings: settings),
-
-    .target(
-      name: "ApusTestSupport", dependencies: ["ApusActors", "ApusBase"], path: "Tests/Unit/Support",
-      swiftSettings: settings),
-    unitTests("BaseTests", ["ApusBase", "EtcdAPI", protobuf]),
-    unitTests("CompatibilityTests", ["ApusCompatibility", "ApusBase"]),
-    unitTests("YAMLTests", ["ApusYAML"]),
-    unitTests("ActorsTests", ["ApusActors", "ApusBase"]),
-    unitTests("SchedulingTests", ["ApusScheduling", "ApusBase"]),
-    unitTests("TLSTests", ["ApusTLS", "ApusActors", "ApusBase", "CApusOpenSSL"]),
-    unitTests(
-      "HTTPTests",
-      ["ApusScheduling", "ApusHTTP", "ApusHTTP1", "ApusBase", "CApusNGHTTP2", "ApusTestSupport"]),
-    unitTests("HTTP1Tests", ["ApusHTTP1", "ApusHTTP", "ApusBase"]),
-    unitTests("RaftActorTests", ["RaftActor", "ApusActors", "ApusBase", "ApusTestSupport"]),
-    unitTests(
-      "StorageTests", ["ApusStorage", "StoreActor", "RaftActor", "ApusBase", "ApusTestSupport"]),
-    unitTests(
-      "StoreActorTests",
-      [
-        "ApusScheduling", "ApusStorage", "StoreActor", "ApusActors", "ApusBase",
-        "ApusCompatibility", "EtcdAPI", "ApusTestSupport", "ApusUsage", protobuf,
-      ]),
-    unitTests("UsageTests", ["ApusUsage", "ApusBase"]),
-    unitTests("BackupTests", ["ApusBackup", "ApusBase", "RaftActor", "ApusStorage", "StoreActor"]),
-    unitTests(
-      "ObservabilityTests", ["ApusObservability", "ApusConfiguration", "ApusBase", "ApusActors"]),
-    unitTests(
-      "ConfigurationTests", ["ApusConfiguration", "ApusObservability", "ApusBase", "ApusTLS"]),
-    unitTests("TCPGatewayTests", ["ApusTCPGateway", "ApusActors"]),
-    unitTests(
-      "DataDirectoryTests", ["ApusDataDirectory", "ApusConfiguration", "ApusBase", "RaftActor"]),
-    unitTests(
-      "AutopilotTests",
-      ["ApusAutopilot", "ApusBase", "ApusPeerTransport", "RaftActor", "StoreActor"]),
-    unitTests(
-      "PeerTransportTests",
-      [
-        "ApusPeerTransport", "ApusObservability", "ApusBase", "ApusCompatibility", "ApusActors",
-        "ApusTLS", "ApusHTTP", "ApusHTTP1", "RaftActor", "ApusTestSupport",
-      ]),
-    unitTests(
-      "ClientAPITests",
-      [
-        "ApusScheduling", "ApusClientAPI", "ApusConfiguration", "ApusObservability", "ApusBase",
-        "ApusCompatibility", "ApusActors", "ApusHTTP", "RaftActor", "ApusStorage", "StoreActor",
-        "EtcdAPI", "ApusHTTP1", "ApusUsage", "ApusTestSupport", protobuf,
-      ]),
-    unitTests(
-      "IntegrityTests",
-      [
-        "ApusIntegrity", "ApusPeerTransport", "ApusBase", "ApusHTTP", "RaftActor", "StoreActor",
-        "ApusTestSupport",
-      ]),
-    unitTests(
-      "BootstrapTests",
-      [
-        "ApusBootstrap", "ApusPeerTransport", "ApusConfiguration", "ApusDataDirectory",
-        "ApusObservability", "ApusBase", "ApusCompatibility", "ApusActors", "RaftActor",
-        "StoreActor",
-      ]),
-    unitTests(
-      "MemberTests",
-      [
-        "ApusMember", "ApusBootstrap", "ApusClientAPI", "ApusPeerTransport", "ApusConfiguration",
-        "ApusDataDirectory", "ApusObservability", "ApusBase", "ApusActors", "ApusHTTP", "RaftActor",
-        "StoreActor", "EtcdAPI", "ApusTestSupport", protobuf,
-      ]),
-    unitTests(
-      "EtcdClientTests",
-      [
-        "EtcdClient", "EtcdAPI", "ApusBase", "ApusActors", "ApusHTTP", "ApusTestSupport", protobuf,
-        logging,
-      ]),
-    unitTests("DiagnosisTests", ["ApusDiagnosis", "ApusBase", "ApusUsage"]),
-    unitTests("ProfilingTests", ["ApusProfiling"]),
-    unitTests(
-      "ApusctlTests",
-      ["apusctl", "ApusCommandKit", "EtcdClient", "EtcdAPI", "ApusBase", "ApusActors", protobuf]),
-    unitTests(
-      "SnapshotCommandsTests", ["ApusSnapshotCommands", "ApusCommandKit", "ApusConfiguration"]),
-    unitTests(
-      "ApusutlTests",
-      [
-        "apusutl", "ApusCommandKit", "ApusSnapshotCommands", "ApusConfiguration", "RaftActor",
-        "ApusStorage", "StoreActor", "ApusBackup", "ApusBase",
-      ]),
-    unitTests("SimulationTests", ["ApusSimulation", "ApusBase", "RaftActor", "StoreActor"]),
-    unitTests(
-      "launcherTests",
-      ["ApusLauncher", "ApusConfiguration", "ApusActors", "ApusBase", "ApusTestSupport", arguments]),
-  ]
-)
+  targets: targets)
 
 // `swift build` makes all there is, or one product at a time, and links all test targets into one
-// program. So the scripts reduce the package to the targets that they name, and their dependencies.
+// program. So the scripts reduce the package to the targets or folders that they name, and their
+// dependencies.
 if let wanted = Context.environment["APUS_TARGETS"]?.split(separator: " "), !wanted.isEmpty {
-  var needed = Set(wanted.map(String.init))
-  if needed.contains("launcher") { needed.insert("ApusLauncher") }
+  var needed = Set(wanted.map(String.init).flatMap { [$0, targetName($0)] })
   // Targets are listed after their dependencies, so one pass from the end finds them all.
   for target in package.targets.reversed() where needed.contains(target.name) {
     for case .byNameItem(let name, _) in target.dependencies { needed.insert(name) }

@@ -54,18 +54,23 @@ def test_a_package_imports_the_client_and_hummingbird(tmp_path):
     assert done.returncode != 0 and "EtcdAPI" in done.stderr, done.stderr[-3000:]
 
 
-def test_no_library_target_has_a_common_name():
-    names = re.findall(r'\.(?:target|systemLibrary)\(\s*name: "([^"]+)"', (ROOT / "Package.swift").read_text())
-    assert "EtcdClient" in names and not set(names) & set(COMMON)
+@pytest.fixture(scope="module")
+def targets(tmp_path_factory):
+    command = ["swift", "package", "--scratch-path", tmp_path_factory.mktemp("scratch"), "dump-package"]
+    return json.loads(subprocess.check_output(command, cwd=ROOT))["targets"]
 
 
-def test_the_client_needs_only_the_libraries_that_its_manual_names(tmp_path):
-    package = json.loads(subprocess.check_output(["swift", "package", "--scratch-path", tmp_path, "dump-package"], cwd=ROOT))
+def test_no_library_target_has_a_common_name(targets):
+    names = {target["name"] for target in targets if target["type"] in ("regular", "system")}
+    assert "EtcdClient" in names and not names & set(COMMON)
+
+
+def test_the_client_needs_only_the_libraries_that_its_manual_names(targets):
     needed = {"EtcdClient"}
-    for target in reversed(package["targets"]):
+    for target in reversed(targets):
         if target["name"] in needed:
             needed |= {each["byName"][0] for each in target["dependencies"] if "byName" in each}
-    libraries = {target["name"] for target in package["targets"] if target["type"] == "system"} & needed
+    libraries = {target["name"] for target in targets if target["type"] == "system"} & needed
     assert libraries - {"CApusIntrinsics", "CApusResolver"} == {"CApusLibUV", "CApusNGHTTP2", "CApusOpenSSL", "CApusZlib"}
 
 
