@@ -73,16 +73,19 @@ final class RequestPipeline {
   }
 
   /// Sends the requests of this event loop iteration to Raft, the store and the leader.
-  func flush() {
+  ///
+  /// - Returns: a request to serve first; see ``Writes/flush()``.
+  func flush() -> UnblockedRequest? {
     leaseReads.flush()
     forwardedRenewals.flush()
-    writes.flush()
+    if let request = writes.flush() { return request }
     reads.flush()
     store.flush()
     if receivedBytes > 0 {
       member.metrics.network.clientReceivedBytes.increment(by: UInt64(receivedBytes))
       receivedBytes = 0
     }
+    return nil
   }
 
   /// One heartbeat interval has passed.

@@ -64,7 +64,6 @@ final class Services {
     concurrency = ConcurrencyCalls(pipeline, watch)
     healthPages = HealthPages(pipeline: pipeline)
     metricsPage = MetricsPage(pipeline, inbox: inbox)
-    pipeline.writes.services = self
   }
 
   // MARK: - Events of calls
@@ -105,7 +104,7 @@ final class Services {
     if let deadline = call.deadline, deadline <= pipeline.member.host.now {
       return GRPCStatus(.deadlineExceeded)
     }
-    // Other calls are looked at when their messages are there.
+    // A unary call is checked when its message arrives.
     if call.method.isStream, !call.method.isForLearners, pipeline.member.isRefusingLearner {
       return GRPCStatus(.learnerUnsupported)
     }
@@ -156,14 +155,13 @@ final class Services {
   private func route(_ call: Call, _ message: UnsafeRawBufferPointer) {
     noteRequest(of: call, message)
     call.trace?.received(message, by: call)
-    if call.method.mayWriteKeys {
-      pipeline.writes.arrived(call, message, for: self)
-    } else {
-      accept(call, message)
-    }
+    guard call.method.mayWriteKeys else { return accept(call, message) }
+    guard let write = pipeline.writes.arrived(call, message) else { return }
+    accept(call, message)
+    pipeline.writes.keepOrder(of: write, call, message)
   }
 
-  func accept(_ call: Call, _ message: UnsafeRawBufferPointer) {
+  private func accept(_ call: Call, _ message: UnsafeRawBufferPointer) {
     if call.isParked {
       let message = Bytes(message)
       call.behindParked.append(message)
@@ -230,8 +228,13 @@ final class Services {
   func flush() {
     // The process may have been paused since the time was cached.
     if !cluster.gate.changes.isEmpty { pipeline.member.refreshTime() }
-    pipeline.flush()
+    flushPipeline()
     cluster.gate.flush()
+  }
+
+  /// Also serves the requests that have waited behind earlier writes to their keys.
+  func flushPipeline() {
+    while let (call, message) = pipeline.flush() { message.withUnsafeBytes { accept(call, $0) } }
   }
 
   func handle(_ input: ServerInput) {
@@ -361,7 +364,7 @@ final class Services {
     metricsPage.update()
   }
 
-  /// Takes no more calls; those that are running may finish, streams are ended.
+  /// Refuses new streams and ends the open ones. Unary calls may finish.
   private func shutDown() {
     guard !isShuttingDown else { return }
     isShuttingDown = true

@@ -3,6 +3,9 @@ import ApusScheduling
 import EtcdAPI
 import StoreActor
 
+/// A request that has waited behind earlier writes to its keys, and may now go to its service.
+typealias UnblockedRequest = (call: Call, message: Bytes)
+
 /// Holds every write of a client server from its arrival until its result (docs/flow-control.md).
 ///
 /// Events go in and effects come out, as with `RaftCore`. ``Writes`` performs the effects. Only the
@@ -25,8 +28,6 @@ struct WriteQueue: ~Copyable {
   enum Effect {
     /// The client may send the rest of its request.
     case receive(Call)
-    /// The earlier writes to its keys have passed, so the request may go to its service.
-    case serve(Call, Bytes)
     /// Answered by ``WriteQueue/caughtUp(_:)``.
     case catchUp(Write)
     /// The call has begun to wait for a write rate, or for the window.
@@ -208,11 +209,16 @@ struct WriteQueue: ~Copyable {
     while let write = window.next(evenIfFull: isTick) {
       if isInTime(write) { admit(write) }
     }
+  }
+
+  /// Takes the next request that no longer waits behind an earlier write to its keys.
+  mutating func takeUnblocked() -> UnblockedRequest? {
     while let write = order.next() {
       guard isInTime(write), let call = write.call else { continue }
       write.move(to: .waiting(.service))
-      effects.append(.serve(call, exchange(&write.bytes, with: [])))
+      return (call, exchange(&write.bytes, with: []))
     }
+    return nil
   }
 
   // MARK: - Raft

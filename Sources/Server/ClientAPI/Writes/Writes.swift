@@ -16,7 +16,6 @@ final class Writes {
 
   // Exclusivity checks are off, because every write uses the queue. It calls nothing back.
   @exclusivity(unchecked) var queue: WriteQueue
-  unowned var services: Services?
   private let member: MemberView
   private let callers: Callers
   private let reads: Reads
@@ -32,17 +31,22 @@ final class Writes {
 
   // MARK: - Requests
 
-  /// Has `services` accept a request that may write keys, now or after its predecessors.
-  func arrived(_ call: Call, _ message: UnsafeRawBufferPointer, for services: Services) {
+  /// Records a request that may write keys.
+  ///
+  /// - Returns: its write, if the request may go to its service now. Nil if it was refused, or if it
+  ///   waits behind earlier writes to its keys until ``flush()`` returns it.
+  func arrived(_ call: Call, _ message: UnsafeRawBufferPointer) -> Write? {
     let write = call.write ?? queue.add(for: call)
-    if queue.arrived(write, of: call, message) {
-      services.accept(call, message)
-      guard case .waiting(let obstacle) = write.state, obstacle < .window else { return }
-      let keys = WrittenKeys(call.method, Bytes(message))
-      queue.keepOrder(of: write, keys, connection: call.connectionID)
-    } else if call.hasQueuedReadsAhead {
-      member.metrics.clients.countHeldReads(1, of: call.clientName)
-    }
+    if queue.arrived(write, of: call, message) { return write }
+    if call.hasQueuedReadsAhead { member.metrics.clients.countHeldReads(1, of: call.clientName) }
+    return nil
+  }
+
+  /// If the write has not reached the window, later writes to its keys must wait behind it.
+  func keepOrder(of write: Write, _ call: Call, _ message: UnsafeRawBufferPointer) {
+    guard case .waiting(let obstacle) = write.state, obstacle < .window else { return }
+    let keys = WrittenKeys(call.method, Bytes(message))
+    queue.keepOrder(of: write, keys, connection: call.connectionID)
   }
 
   /// The call's request has turned out to write no keys.
@@ -137,7 +141,7 @@ final class Writes {
 
   // MARK: - Results
 
-  /// - Returns: who waits for this result, if it is that of a write.
+  /// - Returns: the waiter for this result; nil if `id` is not a write's.
   func applied(_ id: UInt64) -> Waiter? {
     if let write = queue.writes[id] { return queue.applied(write) }
     return timedOut.isEmpty ? nil : timedOut.removeValue(forKey: id).map { .step(nil, $0.step) }
@@ -154,16 +158,21 @@ final class Writes {
   // MARK: - Effects
 
   /// Sends all writes that may go, as one batch.
-  func flush() {
+  ///
+  /// - Returns: a request to serve first, so that its write joins the batch. The caller then
+  ///   flushes again.
+  func flush() -> UnblockedRequest? {
     // The process may have been paused since the time was cached.
     if queue.writes.count > 0 { member.refreshTime() }
     repeat {
       repeat { queue.poll() } while performEffects()
+      if let request = queue.takeUnblocked() { return request }
       let batch = queue.takeBatch()
       if !batch.isEmpty {
         member.host.raft.send(.propose(ids: batch.map(\.id), payloads: batch.map(\.bytes)))
       }
     } while performEffects()
+    return nil
   }
 
   /// One heartbeat interval has passed.
@@ -174,7 +183,7 @@ final class Writes {
     timedOut = timedOut.filter { $1.since >= queue.window.lastApplied.admittedAt }
   }
 
-  /// - Returns: whether there were any. They may have made room, or submitted further writes.
+  /// - Returns: whether there were effects. They may have freed the window, or submitted writes.
   @discardableResult @inline(__always) private func performEffects() -> Bool {
     guard queue.effects.count > 0 else { return false }
     performEachEffect()
@@ -185,8 +194,6 @@ final class Writes {
     while let effect = queue.effects.popFirst() {
       switch effect {
       case .receive(let call): call.widenWindow()
-      case .serve(let call, let message):
-        if !call.isOver { message.withUnsafeBytes { services?.accept(call, $0) } }
       case .catchUp(let write): catchUp(write)
       case .throttled(let call): call.throttle()
       case .held(let call): member.metrics.clients.countHeldWrite(of: call.clientName)
@@ -209,8 +216,8 @@ final class Writes {
     waiter.answer(.failure(member.timeoutCause.error(startedAt: write.time.start)))
   }
 
-  /// Whether some members may apply this request even if users or roles change meanwhile. The others
-  /// do so only if the entry says so, and it says so only for a login that was checked after a catch-up.
+  /// Whether some members apply this request even if users or roles change meanwhile. For the others
+  /// to agree, the entry must waive that check, so the login is verified after a linearizable read.
   private func outlastsLogin(_ kind: Kind) -> Bool {
     member.isUnderSpaceAlarm && [.deleteRange, .txn, .leaseRevoke].contains(kind)
       && member.storeStatus.auth.isEnabled

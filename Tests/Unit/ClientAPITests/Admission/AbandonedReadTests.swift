@@ -18,7 +18,7 @@ import Testing
   init() throws { server = try TestServer() }
 
   private func takeStoreInputs() -> [String] {
-    server.pipeline.flush()
+    server.services.flushPipeline()
     return server.member.takeStoreInputs().compactMap { input in
       switch input {
       case .read: "read"

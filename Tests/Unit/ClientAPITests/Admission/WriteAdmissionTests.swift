@@ -161,7 +161,7 @@ import Testing
       ($0.key, $0.value) = (Data([1]), Data(count: 900))
     }
     let clients = try (0..<100).map { _ in try server.call(.put, request).client }
-    server.pipeline.flush()
+    server.services.flushPipeline()
     #expect(clients.contains { $0.error == EtcdError.tooManyRequests.message })
     #expect((10_000...50_000).contains(server.pipeline.member.settings.memory.queued.available))
   }

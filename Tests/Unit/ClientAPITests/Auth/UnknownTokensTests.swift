@@ -95,7 +95,7 @@ import Testing
     var created: [Int64] = []
     var refused: [Int64] = []
     func look() {
-      server.pipeline.flush()
+      server.services.flushPipeline()
       for case .watch(let commands) in server.member.takeStoreInputs() {
         for case .create(_, let create, let right) in commands {
           if case .refused = right {

@@ -51,7 +51,7 @@ import Testing
   @Test func putsOfOneTurnAreOneBatch() throws {
     let server = try TestServer()
     for key in ["a", "b", "c"] { try server.call(.put, put(key)) }
-    server.pipeline.flush()
+    server.services.flushPipeline()
     #expect(server.member.takeRaftInputs().count == 1)
   }
 

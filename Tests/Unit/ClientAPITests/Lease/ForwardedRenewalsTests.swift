@@ -28,7 +28,7 @@ import Testing
   }
 
   private func takePosts() -> [TestMember.Post] {
-    server.pipeline.flush()
+    server.services.flushPipeline()
     defer { postsTaken = server.member.posts.count }
     return Array(server.member.posts[postsTaken...])
   }

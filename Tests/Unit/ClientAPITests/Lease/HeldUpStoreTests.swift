@@ -60,7 +60,7 @@ import Testing
     server.member.now = server.member.now + .milliseconds(milliseconds)
     try server.answer(first.read.id, Etcdserverpb_LeaseKeepAliveResponse.with { $0.ttl = 9 })
     for _ in 0..<2 { try server.send(request(4), to: rpc) }
-    server.pipeline.flush()
+    server.services.flushPipeline()
     #expect(client.messages.count == answered)
   }
 

@@ -36,7 +36,7 @@ import Testing
   }
 
   private func watchCommands() -> [WatchCommand] {
-    server.pipeline.flush()
+    server.services.flushPipeline()
     return server.member.takeStoreInputs().flatMap { input -> [WatchCommand] in
       if case .watch(let commands) = input { commands } else { [] }
     }

@@ -109,7 +109,7 @@ final class TestServer: @unchecked Sendable {
 
   /// Requests that go into the log.
   func takeProposals() throws -> [(id: UInt64, envelope: InternalRequestEnvelope, data: Bytes)] {
-    pipeline.flush()
+    services.flushPipeline()
     return try member.takeRaftInputs().flatMap { input in
       guard case .propose(let ids, let payloads) = input else { return [] as [(UInt64, Bytes)] }
       return Array(zip(ids, payloads))
@@ -123,7 +123,7 @@ final class TestServer: @unchecked Sendable {
 
   /// Ids under which Raft is asked for the index of linearizable reads.
   func takeReadIndexes() -> [UInt64] {
-    pipeline.flush()
+    services.flushPipeline()
     return member.takeRaftInputs().compactMap { input in
       if case .readIndex(let id) = input { id } else { nil }
     }
@@ -138,7 +138,7 @@ final class TestServer: @unchecked Sendable {
   func confirmLeadership() { pipeline.reads.leaderConfirmedAt = member.now }
 
   func takeReads() -> [(read: StoreRead, atLeast: LogIndex)] {
-    pipeline.flush()
+    services.flushPipeline()
     return member.takeStoreInputs().flatMap { input in
       guard case .read(let reads, let index) = input else { return [] as [(StoreRead, LogIndex)] }
       return reads.map { ($0, index) }
@@ -147,7 +147,7 @@ final class TestServer: @unchecked Sendable {
 
   /// The first watch stream that the store is asked to open.
   func takeWatchStream() -> UInt64? {
-    pipeline.flush()
+    services.flushPipeline()
     for case .watch(let commands) in member.takeStoreInputs() {
       for case .open(let id, _) in commands { return id }
     }

@@ -193,7 +193,7 @@ import Testing
   func anUploadWaitsForMemoryOrForItsClient(number: Int, step: String) throws {
     let calls = try (0..<6).map { _ in try #require(server.open(.put).rpc.userData as? Call) }
     for call in calls { server.pipeline.writes.queue.announced(call, bytes: 4 << 20) }
-    server.pipeline.flush()
+    server.services.flushPipeline()
     pass(400)
     server.cancel(calls[number].rpc)
     #expect(steps == ["\(step) 400"])

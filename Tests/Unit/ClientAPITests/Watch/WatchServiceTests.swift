@@ -18,7 +18,7 @@ import Testing
 
   /// What the store is told, in words.
   private func told(_ server: TestServer) -> [String] {
-    server.pipeline.flush()
+    server.services.flushPipeline()
     return server.member.takeStoreInputs().flatMap { input in
       guard case .watch(let commands) = input else { return [] as [WatchCommand] }
       return commands

@@ -20,7 +20,7 @@ import Testing
     let call = try #require(server.open(.put, timeout: timeout).rpc.userData as? Call)
     call.connectionNumber = connection
     server.pipeline.writes.queue.announced(call, bytes: bytes)
-    server.pipeline.flush()
+    server.services.flushPipeline()
     return call
   }
 
@@ -29,7 +29,7 @@ import Testing
     var granted: [Int] { calls.indices.filter { calls[$0].upload != nil } }
     #expect(granted == [0, 1, 2])
     for number in [3, 0] { server.cancel(calls[number].rpc) }
-    server.pipeline.flush()
+    server.services.flushPipeline()
     #expect(granted == [1, 2, 4])
     let other = try announce(1 << 20, on: 2)
     #expect(other.upload != nil)
