@@ -165,8 +165,8 @@ let targets: [Target] = [
   library("Sources/Tools/TCPGateway", unoptimised, imports:
     "Base Actors Observability Configuration CommandKit"),
   library("Sources/Tools/GRPCProxy", imports: """
-    Base EtcdAPI Scheduling Actors TLS HTTP HTTP1 Observability EtcdClient Configuration ClientAPI
-    CommandKit TCPGateway SwiftProtobuf Logging
+    Base EtcdAPI Scheduling Actors TLS HTTP HTTP1 Observability EtcdClient Configuration CommandKit
+    TCPGateway SwiftProtobuf Logging
     """),
   library("Sources/Tools/SnapshotCommands", imports: """
     Base Actors Observability RaftActor Storage StoreActor Backup Configuration DataDirectory
@@ -174,7 +174,7 @@ let targets: [Target] = [
     """),
 
   program("Sources/Server/apus", imports:
-    "Base Configuration Member CommandKit TCPGateway GRPCProxy CCrash"),
+    "Base Observability Configuration ClientAPI Member CommandKit TCPGateway GRPCProxy CCrash"),
   program("Sources/Tools/apusctl", imports: """
     Base EtcdAPI Actors TLS HTTP HTTP1 Storage Usage StoreActor EtcdClient Backup Diagnosis
     CommandKit SnapshotCommands CProcess SwiftProtobuf

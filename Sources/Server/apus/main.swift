@@ -1,8 +1,10 @@
 import ApusBase
+import ApusClientAPI
 import ApusCommandKit
 import ApusConfiguration
 import ApusGRPCProxy
 import ApusMember
+import ApusObservability
 import ApusTCPGateway
 import CApusCrash
 import Glibc
@@ -22,7 +24,7 @@ if let answer = ShellCompletion.answer(arguments) {
   exit(0)
 }
 if arguments.first == "gateway" { exit(GatewayProgram.run(arguments)) }
-if arguments.first == "grpc-proxy" { exit(GRPCProxyProgram.run(arguments)) }
+if arguments.first == "grpc-proxy" { exit(GRPCProxyProgram.run(arguments, rpcs: GRPCMetrics.api)) }
 let isCheck = arguments.first == "check"
 let flags = isCheck ? Array(arguments.dropFirst()) : arguments
 let environment = ProcessEnvironment.variables

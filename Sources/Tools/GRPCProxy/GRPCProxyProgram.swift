@@ -1,6 +1,6 @@
 import ApusActors
 public import ApusCommandKit
-import ApusObservability
+public import ApusObservability
 import ApusTCPGateway
 import Glibc
 
@@ -14,10 +14,11 @@ public enum GRPCProxyProgram {
   public static var command: CommandSpec { proxy.spec }
 
   /// - Parameter arguments: the command line, from the word `grpc-proxy` on.
+  /// - Parameter rpcs: the methods for which the proxy exports metrics.
   /// - Returns: the exit code.
-  public static func run(_ arguments: [String]) -> Int32 {
+  public static func run(_ arguments: [String], rpcs: [GRPCMetrics.RPC]) -> Int32 {
     proxy.run(arguments, sink: sink) { flags, loop, log in
-      let proxy = try Proxy(ProxyOptions(flags, log: log), loop: loop, log: log)
+      let proxy = try Proxy(ProxyOptions(flags, log: log), rpcs: rpcs, loop: loop, log: log)
       for signal in [SIGINT, SIGTERM] { _ = try SignalSource(signal, loop: loop) { proxy.stop() } }
       try proxy.start()
     }

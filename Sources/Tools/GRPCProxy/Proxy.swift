@@ -1,6 +1,5 @@
 import ApusActors
 import ApusBase
-import ApusClientAPI
 import ApusHTTP
 import ApusObservability
 import ApusScheduling
@@ -34,7 +33,7 @@ final class Proxy: @unchecked Sendable {
   var memory: ProxyMemory { options.memory }
   var servesOnlyMetrics: Bool { options.security.isNamed }
 
-  init(_ options: ProxyOptions, loop: EventLoop, log: EtcdLogger) throws {
+  init(_ options: ProxyOptions, rpcs: [GRPCMetrics.RPC], loop: EventLoop, log: EtcdLogger) throws {
     self.options = options
     self.loop = loop
     self.log = log
@@ -47,7 +46,7 @@ final class Proxy: @unchecked Sendable {
       ? nil : ProxyRegistry(address: options.advertisedAddress, log: log)
     let metrics = MetricsRegistry()
     ProcessMetrics.register(in: metrics)
-    callMetrics = GRPCMetrics(metrics, rpcs: GRPCMetrics.api, extensive: false)
+    callMetrics = GRPCMetrics(metrics, rpcs: rpcs, extensive: false)
     connectionCount = metrics.gauge(
       "apus_grpc_proxy_client_connections", "Open HTTP/2 connections of clients.")
     options.memory.register(in: metrics)
