@@ -149,16 +149,20 @@ let targets: [Target] = [
     """),
   library("Sources/Server/Diagnosis", unoptimised, imports: "Base Compatibility Usage"),
   library("Sources/Server/Profiling", imports: "Base HTTP CZlib CSampler"),
-  .target(name: "ApusClientAPI", dependencies: modules("""
+  library("Sources/Server/ClientAPI", imports: """
     Base EtcdAPI Compatibility Scheduling Actors TLS HTTP HTTP1 Observability RaftActor Storage
-    Usage StoreActor Configuration Diagnosis Profiling COpenSSL SwiftProtobuf
+    Usage StoreActor Configuration Diagnosis COpenSSL SwiftProtobuf
     """),
-    path: "Sources/Server/ClientAPI", exclude: ["Pages/UI"], swiftSettings: common,
+  .target(name: "ApusWebAPI", dependencies: modules("""
+    Base EtcdAPI Compatibility Scheduling Actors HTTP HTTP1 Observability RaftActor Storage Usage
+    StoreActor Diagnosis Profiling ClientAPI SwiftProtobuf
+    """),
+    path: "Sources/Server/WebAPI", exclude: ["UI"], swiftSettings: common,
     plugins: ["ApusEmbedUI"]),
   library("Sources/Server/Member", imports: """
     Base EtcdAPI Compatibility Scheduling Actors TLS HTTP HTTP1 Observability RaftActor Storage
     Usage StoreActor EtcdClient Backup Configuration DataDirectory PeerTransport Integrity Autopilot
-    Bootstrap Diagnosis ClientAPI CProcess SwiftProtobuf
+    Bootstrap Diagnosis ClientAPI WebAPI CProcess SwiftProtobuf
     """),
   library("Sources/Tools/CommandKit", imports: "Base Compatibility CCrash"),
   library("Sources/Tools/Certificates", unoptimised, imports: "Base TLS Configuration"),
@@ -194,11 +198,11 @@ let targets: [Target] = [
   library("Tests/Programs/Simulation", imports: """
     Base EtcdAPI Compatibility Scheduling Actors HTTP Observability RaftActor Storage Usage
     StoreActor Backup Configuration DataDirectory PeerTransport Integrity Autopilot Bootstrap
-    ClientAPI SwiftProtobuf
+    ClientAPI WebAPI SwiftProtobuf
     """),
   program("Tests/Programs/simulate", imports: "Base Simulation ArgumentParser"),
   program("Tests/Programs/fuzz", imports: """
-    Base EtcdAPI HTTP HTTP1 RaftActor Storage StoreActor EtcdClient Backup Configuration ClientAPI
+    Base EtcdAPI HTTP HTTP1 RaftActor Storage StoreActor EtcdClient Backup Configuration WebAPI
     Simulation SwiftProtobuf ArgumentParser
     """),
   program("Tests/Programs/hot-paths", imports:
@@ -232,7 +236,7 @@ let targets: [Target] = [
     "Base Compatibility Actors HTTP HTTP1 Observability RaftActor PeerTransport TestSupport"),
   tests("ClientAPITests", imports: """
     Base EtcdAPI Compatibility Scheduling Actors HTTP HTTP1 Observability RaftActor Storage Usage
-    StoreActor Configuration ClientAPI TestSupport SwiftProtobuf
+    StoreActor Configuration ClientAPI WebAPI TestSupport SwiftProtobuf
     """),
   tests("IntegrityTests", imports: "Base HTTP StoreActor PeerTransport Integrity TestSupport"),
   tests("BootstrapTests", imports: """

@@ -17,7 +17,7 @@ from .calls import TIMEOUT
 RPCS = [f"/{service}/{method}" for _, service, method in methods()]
 GATEWAY = ["apus/usage", "apus/events", *(("lease/" if prefix else "") + path
                            for prefix, path in re.findall(r'route\(\s*(prefix \+ )?"([\w/]+)"', source("**/JSONRoute.swift")))]
-PAGES = sorted({*re.findall(r'"(/[a-z][\w/]*)"', source("Server/ClientAPI/Pages/*.swift", "**/HealthPages*.swift")),
+PAGES = sorted({*re.findall(r'"(/[a-z][\w/]*)"', source("**/HTTPRouter.swift", "Server/WebAPI/Pages/*.swift", "Server/**/RelayedCall.swift")),
                 *(f"/debug/pprof/{name}" for name in ("heap", "heap?debug=1", "goroutine", "block", "threadcreate")), "/ui/app.js"})
 VIEWS = ("space", "largest", "load", "clients", "writes", "quotas", "slow")
 WATCH = b'{"create_request": {"key": "YQ=="}}'

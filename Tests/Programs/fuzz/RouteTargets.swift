@@ -1,7 +1,7 @@
 import ApusBase
-import ApusClientAPI
 import ApusHTTP
 import ApusSimulation
+import ApusWebAPI
 
 private let jsonHeaders = [HTTPField("content-type", "application/json")]
 
@@ -31,7 +31,7 @@ struct RoutesTarget: FuzzTarget {
     """
 
   static var corpus: [Bytes] {
-    let calls = (ClientServer.gatewayPaths + ["/ui/v3/kv/range", "/ui/members/a/metrics"]).map {
+    let calls = (HTTPRouter.gatewayPaths + ["/ui/v3/kv/range", "/ui/members/a/metrics"]).map {
       path in bodies.reduce(start) { $0 + "\nPOST \(path) \($1)" }
     }
     let pages = [

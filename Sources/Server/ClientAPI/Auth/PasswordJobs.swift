@@ -1,8 +1,7 @@
-import ApusActors
 import ApusBase
 import EtcdAPI
 
-/// Passwords and tokens that workers on other threads see to, and what follows.
+/// Queues the hashing of passwords and the signing of tokens for the worker threads.
 final class PasswordJobs {
   /// A password that is being compared.
   private struct Check: Hashable {
@@ -12,20 +11,19 @@ final class PasswordJobs {
 
   private let pipeline: RequestPipeline
   private let workers: PasswordWorkers
-  /// By which the workers answer.
-  private let inbox: Inbox<ServerInput>
+  private let results: WorkerResults
   private var queue: PasswordQueue<PasswordJob>
   private var steps: [UInt64: (PasswordResult) -> Void] = [:]
   private var checks: [Check: [(Bool) -> Void]] = [:]
 
-  init(_ pipeline: RequestPipeline, workers: PasswordWorkers, inbox: Inbox<ServerInput>) {
+  init(_ pipeline: RequestPipeline, workers: PasswordWorkers, results: WorkerResults) {
     self.pipeline = pipeline
     self.workers = workers
-    self.inbox = inbox
+    self.results = results
     queue = PasswordQueue(workers: workers.count, limit: PasswordWorkers.queueLimit)
   }
 
-  /// Does a job elsewhere; `step` follows on the server's thread.
+  /// Runs a job on a worker, and then `step` on the server's thread.
   func run(
     _ job: PasswordJob, then step: @escaping (PasswordResult) -> Void
   ) throws(EtcdError) {
@@ -53,14 +51,12 @@ final class PasswordJobs {
   }
 
   private func startJobs() {
-    let inbox = inbox
     while let (worker, id, job) = queue.next() {
-      workers.run(job, on: worker) { inbox.send(.worked(id: id, worker: worker, $0)) }
+      workers.run(job, on: worker, results.completion { self.finished(id, by: worker, $0) })
     }
   }
 
-  /// A worker has done the job `id`.
-  func finished(_ id: UInt64, by worker: Int, _ result: PasswordResult) {
+  private func finished(_ id: UInt64, by worker: Int, _ result: PasswordResult) {
     queue.finished(worker: worker)
     startJobs()
     steps.removeValue(forKey: id)?(result)

@@ -1,6 +1,6 @@
 public import ApusActors
 public import ApusBase
-public import EtcdAPI
+import EtcdAPI
 import StoreActor
 
 /// What takes too long for the loop.
@@ -15,7 +15,7 @@ enum PasswordJob: Sendable {
   }
 }
 
-public enum PasswordResult: Sendable {
+enum PasswordResult: Sendable {
   case verified(Bool)
   /// nil if the password cannot be hashed.
   case hashed(Bytes?)

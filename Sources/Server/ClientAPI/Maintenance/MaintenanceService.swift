@@ -3,7 +3,7 @@ import ApusBase
 import ApusCompatibility
 import ApusObservability
 import ApusStorage
-import EtcdAPI
+package import EtcdAPI
 import RaftActor
 import StoreActor
 import SwiftProtobuf
@@ -148,7 +148,7 @@ private struct LeaderTransfers {
 
 extension Etcdserverpb_AlarmType {
   /// The name in etcd's messages.
-  var name: String {
+  package var name: String {
     switch self {
     case .none: "NONE"
     case .nospace: "NOSPACE"

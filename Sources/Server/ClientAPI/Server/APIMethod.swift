@@ -4,7 +4,7 @@ import ApusHTTP
 import RaftActor
 
 /// The methods of etcd's API that a member knows, in the order of the session's routes.
-enum APIMethod: Int, CaseIterable {
+package enum APIMethod: Int, CaseIterable, Sendable {
   case range, rangeStream, put, deleteRange, txn, compact
   case watch
   case leaseGrant, leaseRevoke, leaseKeepAlive, leaseTimeToLive, leaseLeases
@@ -105,12 +105,12 @@ enum APIMethod: Int, CaseIterable {
   var name: (service: String, method: String) {
     (properties.service.rawValue, "\(properties.name)")
   }
-  var path: String { "/\(name.service)/\(name.method)" }
+  package var path: String { "/\(name.service)/\(name.method)" }
 
   /// Routes for the HTTP/2 session: a call's `route` is the raw value.
   static let routes = allCases.map(\.path)
 
-  /// What a call of an unknown method is told.
+  /// The status of a call to an unknown method.
   static func unknown(path: String) -> GRPCStatus {
     let name = path.dropFirst()
     guard path.hasPrefix("/"), let slash = name.lastIndex(of: "/") else {

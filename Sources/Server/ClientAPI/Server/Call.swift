@@ -300,7 +300,3 @@ final class Call {
     observer.ended()
   }
 }
-
-extension GRPCStatus {
-  init(_ error: EtcdError) { self.init(error.code, error.message) }
-}

@@ -1,7 +1,7 @@
 public import ApusBase
 public import ApusHTTP
 
-/// Calls that are made inside of this process, below HTTP/2: those of the simulator's clients. On the server's executor.
+/// Calls without a socket, for the simulator's clients. They must run on the server's executor.
 extension ClientServer {
   /// Starts a local call.
   ///
@@ -22,8 +22,6 @@ extension ClientServer {
     return call
   }
 
-  package static var gatewayPaths: [String] { JSONRoute.paths }
-
   /// Makes an HTTP request, and returns a function that disconnects its client.
   package func request(
     _ method: String, _ target: String, headers: [HTTPField] = [], body: Bytes,
@@ -34,7 +32,7 @@ extension ClientServer {
       method: method, target: target, headers: HTTP1Headers(headers), connection: nil,
       responder: responder
     )
-    services.http.serve(exchange)
+    http.serve(exchange)
     body.withUnsafeBytes { exchange.received($0) }
     exchange.ended()
     return exchange.gone

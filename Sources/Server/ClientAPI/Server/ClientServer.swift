@@ -1,7 +1,7 @@
 public import ApusActors
 import ApusBase
 import ApusHTTP
-public import ApusObservability
+package import ApusObservability
 public import ApusTLS
 import RaftActor
 import StoreActor
@@ -21,6 +21,7 @@ public actor ClientServer {
   public nonisolated let inbox: Inbox<ServerInput>
   let pipeline: RequestPipeline
   let services: Services
+  let http: any HTTPService
   private let connections: Connections
   private var listeners: [Listener] = []
   private var hasEnded = false
@@ -28,10 +29,11 @@ public actor ClientServer {
   /// - Parameters:
   ///   - number: which of the member's servers this is, from 0 on (``ServerInboxes``).
   ///   - startedAt: ``WallClock``.
-  public init(
+  ///   - http: creates the service for the requests that are not gRPC.
+  package init(
     number: Int, settings: ServerSettings, inbox: Inbox<ServerInput>,
     executor: any TurnExecutor, host: any ServerHost, auth: ServerAuth, metrics: MemberMetrics,
-    log: EtcdLogger, startedAt: Duration
+    log: EtcdLogger, startedAt: Duration, http: @Sendable (ServerHandle) -> any HTTPService
   ) {
     self.inbox = inbox
     self.executor = executor
@@ -39,6 +41,7 @@ public actor ClientServer {
       number: number, settings: settings, loop: executor, host: host, auth: auth, metrics: metrics,
       log: log, startedAt: startedAt)
     services = Services(pipeline, number: number, inbox: inbox, auth: auth)
+    self.http = http(ServerHandle(services))
     connections = Connections(
       pipeline, number: number, usesCertificateNames: auth.usesCertificateNames)
   }
@@ -72,7 +75,7 @@ public actor ClientServer {
     }
   }
 
-  /// Binds an address of clients; `receivers` has one of each server.
+  /// Binds a client address. `receivers` has one element for each server.
   public func listen(
     on address: StreamAddress, receivers: [StreamReceiver], reusePort: Bool, loop: EventLoop
   ) throws(ListenError) {
@@ -102,7 +105,7 @@ public actor ClientServer {
   }
 
   private func endpoint(for protocols: ClientEndpoint.Protocols) -> ClientEndpoint {
-    ClientEndpoint(protocols: protocols, services: services, connections: connections)
+    ClientEndpoint(protocols: protocols, services: services, http: http, connections: connections)
   }
 
   // MARK: - Turns
@@ -129,6 +132,8 @@ public actor ClientServer {
         // GOAWAY goes first, or clients would resume their streams on the same connection.
         connections.shutDown()
         services.handle(input)
+        http.shutDown()
+      case .relayed(let call): http.serve(call)
       default: services.handle(input)
       }
     }

@@ -69,19 +69,19 @@ struct MethodProperties {
 
 /// What follows from a method's row.
 extension APIMethod {
-  var isBidirectional: Bool { properties.shape == .bidirectional }
+  package var isBidirectional: Bool { properties.shape == .bidirectional }
   var isForLearners: Bool { properties.isForLearners }
-  var mayWriteKeys: Bool { properties.effect == .writesKeys }
+  package var mayWriteKeys: Bool { properties.effect == .writesKeys }
 
   /// Whether requests or responses are a stream.
-  var isStream: Bool {
+  package var isStream: Bool {
     switch properties.shape {
     case .unary, .lasting: false
     case .stream, .lastingStream, .bidirectional: true
     }
   }
 
-  var mayLast: Bool {
+  package var mayLast: Bool {
     switch properties.shape {
     case .unary, .stream: false
     case .lasting, .lastingStream, .bidirectional: true

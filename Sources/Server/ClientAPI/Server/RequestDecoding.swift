@@ -1,6 +1,6 @@
-import ApusBase
+package import ApusBase
 import StoreActor
-import SwiftProtobuf
+package import SwiftProtobuf
 
 extension SwiftProtobuf.Message {
   /// Decodes a message from a buffer that is valid only during this call.
@@ -9,7 +9,7 @@ extension SwiftProtobuf.Message {
   }
 
   /// Decodes a response of this member, which may be nested as deeply as a client's transaction.
-  init(response: Bytes) throws {
+  package init(response: Bytes) throws {
     var options = BinaryDecodingOptions()
     // ``WrappedTxn`` adds one level.
     options.messageDepthLimit = Txn.messageDepth(levels: Txn.requestLevelsMax + 1)

@@ -28,9 +28,7 @@ public struct ServerInboxes: Sendable {
       share(ids, by: \.self) { .proposalsDropped($0, reason) }
     case .proposalsReturned(let ids): share(ids, by: \.self) { .proposalsReturned($0) }
     case .deferred(let id), .exported(let id, _), .chunks(let id, _, _),
-      .encodedJSON(let id, _), .rendered(let id, _), .peerResponse(let id, _, _),
-      .decodedJSON(let id, _), .worked(let id, _, _), .proposalsResumed(let id),
-      .profiled(let id, _):
+      .peerResponse(let id, _, _), .workerFinished(let id), .proposalsResumed(let id):
       inboxes[owner(of: id)].send(input)
     case .pieces(let answer): inboxes[owner(of: answer.id)].send(input)
     case .forwarded, .renewals, .relayed, .promote, .changeMembership, .propose, .proposeAsRoot,

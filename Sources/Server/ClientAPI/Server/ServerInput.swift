@@ -18,13 +18,8 @@ public enum ServerInput: Sendable {
   case deferred(id: UInt64)
   case exported(id: UInt64, Result<SnapshotSource, BackendError>)
   case chunks(id: UInt64, [Bytes], isLast: Bool)
-  /// A response that another thread has encoded as JSON, or nil if it could not be encoded.
-  case encodedJSON(id: UInt64, Bytes?)
-  /// A request's protobuf form, decoded from JSON on another thread.
-  indirect case decodedJSON(id: UInt64, Result<Bytes, JSONFailure>)
-  /// Metrics that another thread has rendered.
-  indirect case rendered(id: UInt64, RenderedMetrics)
-  indirect case profiled(id: UInt64, Result<Bytes, SystemCallError>)
+  /// See ``WorkerResults``.
+  case workerFinished(id: UInt64)
   case peerResponse(id: UInt64, status: Int?, body: Bytes)
   /// A read that another member asks for.
   case forwarded(ForwardedRead)
@@ -40,8 +35,6 @@ public enum ServerInput: Sendable {
   case linksCongested(Bool)
   /// The NOSPACE alarm was raised, or could not be.
   case spaceAlarmSettled
-  /// A worker has done the job `id`.
-  case worked(id: UInt64, worker: Int, PasswordResult)
   /// Whether the cluster has a member of etcd 3.5.0 to 3.5.2, which numbers auth tokens
   /// differently.
   case tokensCountFromEntry(Bool)

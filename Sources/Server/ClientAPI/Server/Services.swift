@@ -20,23 +20,15 @@ final class Services {
   let maintenance: MaintenanceService
   let users: AuthService
   let logins: Logins
-  private let passwords: PasswordJobs
   let concurrency: ConcurrencyCalls
   let health = HealthService()
-  let healthPages: HealthPages
-  let metricsPage: MetricsPage
-  private(set) lazy var json = JSONGateway(self, inbox: inbox)
-  private lazy var relay = MemberRelay(self)
-  private lazy var checkups = CheckupPage(pipeline, inbox: inbox)
-  private lazy var cpuProfile = CPUProfilePage(pipeline, inbox: inbox)
-  private(set) lazy var http = HTTPRouter(
-    pipeline: pipeline, json: json, relay: relay, checkups: checkups, health: healthPages,
-    metrics: metricsPage, profiles: ProfilePages(pipeline: pipeline, cpu: cpuProfile))
+  let gauges: StateGauges
+  let workerResults: WorkerResults
+  /// The steps that wait for a peer's response to a relayed call, by request ID.
+  var relayedPosts: [UInt64: (_ status: Int?, _ body: Bytes) -> Void] = [:]
 
   /// Which of the member's servers this is (``ServerInboxes``).
   let number: Int
-  /// The inbox to which workers on other threads send their results.
-  let inbox: Inbox<ServerInput>
   private(set) var isShuttingDown = false
   private var ticks = 0
   private var leaderlessTicks = 0
@@ -50,7 +42,6 @@ final class Services {
   init(_ pipeline: RequestPipeline, number: Int = 0, inbox: Inbox<ServerInput>, auth: ServerAuth) {
     self.pipeline = pipeline
     self.number = number
-    self.inbox = inbox
     self.auth = auth
     kv = KVService(pipeline: pipeline)
     watch = WatchService(pipeline)
@@ -58,12 +49,12 @@ final class Services {
     cluster = ClusterService(pipeline: pipeline, gate: MembershipGate(pipeline, inbox: inbox))
     downgrades = DowngradeRequests(pipeline: pipeline)
     maintenance = MaintenanceService(pipeline)
-    passwords = PasswordJobs(pipeline, workers: auth.workers, inbox: inbox)
+    workerResults = WorkerResults(pipeline.member, inbox: inbox)
+    let passwords = PasswordJobs(pipeline, workers: auth.workers, results: workerResults)
     users = AuthService(pipeline: pipeline, passwords: passwords, bcryptCost: auth.bcryptCost)
     logins = Logins(pipeline, passwords: passwords, provider: auth.provider)
     concurrency = ConcurrencyCalls(pipeline, watch)
-    healthPages = HealthPages(pipeline: pipeline)
-    metricsPage = MetricsPage(pipeline, inbox: inbox)
+    gauges = StateGauges(pipeline)
   }
 
   // MARK: - Events of calls
@@ -251,16 +242,11 @@ final class Services {
     case .exported(let id, let result): maintenance.exported(id, result)
     case .chunks(let id, let chunks, let isLast):
       maintenance.received(chunks: chunks, of: id, isLast: isLast)
-    case .encodedJSON(let id, let json):
-      if !checkups.judged(id, json) { self.json.encoded(id, json) }
-    case .decodedJSON(let id, let request): json.decoded(id, request)
-    case .rendered(_, let metrics): metricsPage.rendered(metrics)
-    case .profiled(let id, let result): cpuProfile.recorded(id, result)
+    case .workerFinished(let id): workerResults.finished(id)
     case .peerResponse(let id, let status, let body): answeredByPeer(id, status, body)
     case .forwarded(let request): pipeline.peers.serve(request)
     case .renewals(let request, let leases):
       pipeline.servedRenewals.serve(request, renewing: leases)
-    case .relayed(let call): relay.serve(call)
     case .promote(let request, let member): cluster.promote(member, forPeer: request)
     case .changeMembership(let change, let index):
       cluster.gate.submit(.automatic(change, checkedAt: index), for: nil) { _ in }
@@ -270,7 +256,6 @@ final class Services {
         member, isActive: isActive, hasRun: hasRun, now: pipeline.member.now)
     case .linksCongested(let are): pipeline.writes.queue.window.areLinksCongested = are
     case .spaceAlarmSettled: pipeline.space.alarmSettled()
-    case .worked(let id, let worker, let result): passwords.finished(id, by: worker, result)
     case .allMembersRunApus(let isKnown): pipeline.member.allMembersRunApus = isKnown
     case .tokensCountFromEntry(let areThere): logins.countsFromEntry = areThere
     case .propose(let kind, let payload, let done): propose(kind, payload, as: .anonymous, done)
@@ -282,7 +267,8 @@ final class Services {
       // The hash of a large store takes longer than a request may.
       pipeline.reads.read(kind, linearizable ? .linearizable : .local, isLimited: false, then: done)
     case .tick: tick()
-    case .serve, .wake: break
+    // The ClientServer handles these.
+    case .relayed, .serve, .wake: break
     case .shutdown: shutDown()
     }
   }
@@ -299,9 +285,9 @@ final class Services {
   }
 
   private func answeredByPeer(_ id: UInt64, _ status: Int?, _ body: Bytes) {
-    if !relay.answered(id, status: status, body),
-      !cluster.gate.leaderAnswered(id, status: status, body)
-    {
+    if let step = relayedPosts.removeValue(forKey: id) {
+      step(status, body)
+    } else if !cluster.gate.leaderAnswered(id, status: status, body) {
       pipeline.peers.leaderAnswered(id, status: status, body)
     }
   }
@@ -361,7 +347,7 @@ final class Services {
     if isShuttingDown { concurrency.shutDown() }
     guard ticks % 10 == 0 else { return }
     auth.tokens.change { $0.expire(now: now) }
-    metricsPage.update()
+    gauges.update()
   }
 
   /// Refuses new streams and ends the open ones. Unary calls may finish.
@@ -372,6 +358,5 @@ final class Services {
     watch.shutDown()
     lease.shutDown()
     concurrency.shutDown()
-    cpuProfile.shutDown()
   }
 }

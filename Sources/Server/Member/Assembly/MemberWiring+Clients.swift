@@ -7,6 +7,7 @@ import ApusHTTP
 import ApusObservability
 import ApusPeerTransport
 import ApusScheduling
+import ApusWebAPI
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
@@ -30,7 +31,7 @@ extension MemberWiring {
     return zip(servers.inboxes, serverLoops).enumerated().map { number, place in
       ClientServer(
         number: number, settings: settings, inbox: place.0, executor: place.1, host: host,
-        auth: auth, metrics: metrics, log: log, startedAt: WallClock.now)
+        auth: auth, metrics: metrics, log: log, startedAt: WallClock.now, http: HTTPRouter.init)
     }
   }
 

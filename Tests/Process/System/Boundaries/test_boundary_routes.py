@@ -26,7 +26,7 @@ from kit.boundaries import (
 )
 from kit.client import get
 
-CLIENT_CODE = source("Server/ClientAPI/**/*.swift", "Support/HTTP*/**/*.swift")
+CLIENT_CODE = source("Server/ClientAPI/**/*.swift", "Server/WebAPI/**/*.swift", "Support/HTTP*/**/*.swift")
 PEER_CODE = source(*(f"Server/{module}/**/*.swift" for module in
                      ("PeerTransport", "Member", "Integrity", "Autopilot", "Backup/Archiver", "ClientAPI/Lease")))
 VALUES = list(dict.fromkeys(["99999999H", *NUMBERS[:2], "f" * 16, *TEXTS, *NUMBERS[:6], f"{INT64_MAX}H", "0n", "gzip;q=1e999", f"a.{2**64 - 1}",

@@ -6,6 +6,7 @@ import SwiftProtobuf
 import Testing
 
 @testable import ApusClientAPI
+@testable import ApusWebAPI
 
 @Suite struct JSONMappingTests {
   private func decoded<Request: Message>(

@@ -4,7 +4,7 @@ import FoundationEssentials
 import SwiftProtobuf
 import Testing
 
-@testable import ApusClientAPI
+@testable import ApusWebAPI
 
 struct JSONRangePartsTests {
   @Test(arguments: [[2, 0], [1, 3], [2, 1, 2, 0]], [false, true])

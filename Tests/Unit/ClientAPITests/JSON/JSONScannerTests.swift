@@ -1,7 +1,7 @@
 import ApusBase
 import Testing
 
-@testable import ApusClientAPI
+@testable import ApusWebAPI
 
 @Suite struct JSONScannerTests {
   /// The values of a text, and what stopped the scan.

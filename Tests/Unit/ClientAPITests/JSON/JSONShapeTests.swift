@@ -4,7 +4,7 @@ import FoundationEssentials
 import SwiftProtobuf
 import Testing
 
-@testable import ApusClientAPI
+@testable import ApusWebAPI
 
 struct JSONShapeTests {
   @Test(arguments: 1...200 as ClosedRange<UInt64>)

@@ -3,6 +3,7 @@ import ApusHTTP
 import Testing
 
 @testable import ApusClientAPI
+@testable import ApusWebAPI
 @testable import StoreActor
 
 @Suite struct MetricsPageTests {

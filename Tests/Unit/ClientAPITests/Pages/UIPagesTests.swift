@@ -4,14 +4,15 @@ import Foundation
 import Testing
 
 @testable import ApusClientAPI
+@testable import ApusWebAPI
 
 @Suite struct UIPagesTests {
   static let json = HTTPField("Content-Type", "application/json")
 
-  /// What the program has is what stands in `Pages/UI`.
+  /// What the program has is what stands in `Sources/Server/WebAPI/UI`.
   @Test func filesAreThoseOfTheFolder() throws {
     let folder = URL(filePath: #filePath).deletingLastPathComponent()
-      .appending(path: "../../../../Sources/Server/ClientAPI/Pages/UI").standardizedFileURL
+      .appending(path: "../../../../Sources/Server/WebAPI/UI").standardizedFileURL
     let names = try FileManager.default.contentsOfDirectory(atPath: folder.path)
     #expect(Set(names) == Set(UIFile.all.keys))
     for name in names {

@@ -1,5 +1,6 @@
 import ApusBase
 import ApusHTTP
+import ApusWebAPI
 
 @testable import ApusClientAPI
 
@@ -42,9 +43,9 @@ extension TestServer {
       method: method, target: target, headers: HTTP1Headers(headers), connection: nil,
       responder: browser)
     if onMetricsAddress {
-      services.http.serveMetrics(exchange)
+      http.serveMetrics(exchange)
     } else {
-      services.http.serve(exchange)
+      http.serve(exchange)
     }
     if !body.isEmpty { Bytes(body.utf8).withUnsafeBytes { exchange.received($0) } }
     exchange.ended()

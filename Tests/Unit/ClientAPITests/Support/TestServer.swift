@@ -3,6 +3,7 @@ import ApusBase
 import ApusHTTP
 import ApusObservability
 import ApusTestSupport
+import ApusWebAPI
 import RaftActor
 import SwiftProtobuf
 
@@ -15,8 +16,10 @@ final class TestServer: @unchecked Sendable {
   let member = TestMember()
   let pipeline: RequestPipeline
   let services: Services
+  let http: HTTPRouter
   /// Does jobs with passwords, one by one.
   let workers = StepExecutor()
+  let inbox = Inbox<ServerInput>(name: "server", limit: 1000)
   private let answers = StepExecutor()
 
   init(_ change: (inout ServerSettings) -> Void = { _ in }) throws {
@@ -35,9 +38,10 @@ final class TestServer: @unchecked Sendable {
       settings: settings, loop: answers, host: member, auth: auth,
       metrics: MemberMetrics(rpcs: GRPCMetrics.api),
       log: .silent(), startedAt: .zero)
-    services = Services(pipeline, inbox: Inbox(name: "server", limit: 1000), auth: auth)
+    services = Services(pipeline, inbox: inbox, auth: auth)
+    http = HTTPRouter(ServerHandle(services))
     services.handle(.softState(RaftCore.SoftState(role: .leader, leader: TestMember.id, term: 2)))
-    services.inbox.connect(to: answers) { [unowned self] in for input in $0 { receive(input) } }
+    inbox.connect(to: answers) { [unowned self] in for input in $0 { receive(input) } }
   }
 
   /// The reads and writes that wait for a result.
@@ -95,7 +99,7 @@ final class TestServer: @unchecked Sendable {
   /// Something reaches the server from the member.
   func receive(_ input: ServerInput) {
     beginTurn()
-    services.handle(input)
+    if case .relayed(let call) = input { http.serve(call) } else { services.handle(input) }
   }
 
   /// Time passes.

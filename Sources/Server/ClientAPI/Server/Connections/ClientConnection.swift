@@ -355,9 +355,9 @@ final class ClientConnection: GRPCServerDelegate {
     hasNewRequest = true
     exchange.commonHeaders = commonHeaders(exchange.headers)
     if endpoint.protocols == .metrics {
-      endpoint.services.http.serveMetrics(exchange)
+      endpoint.http.serveMetrics(exchange)
     } else {
-      endpoint.services.http.serve(exchange)
+      endpoint.http.serve(exchange)
     }
   }
 
@@ -368,10 +368,16 @@ final class ClientConnection: GRPCServerDelegate {
       && head.path.hasPrefix("/v3/") && !originPolicy.refuses(head.headers)
   }
 
-  /// Headers of all answers to such a request.
+  /// The CORS headers, which tell a browser whether the requesting page may read the response.
   func commonHeaders(_ headers: HTTP1Headers) -> [HTTPField] {
-    guard endpoint.protocols != .metrics else { return [] }
-    return endpoint.services.http.commonHeaders(headers, policy: originPolicy)
+    guard endpoint.protocols != .metrics, let origin = originPolicy.allowedOrigin(headers) else {
+      return []
+    }
+    return [
+      HTTPField("Access-Control-Allow-Headers", "accept, content-type, authorization"),
+      HTTPField("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE"),
+      HTTPField("Access-Control-Allow-Origin", origin),
+    ]
   }
 
   private var originPolicy: OriginPolicy {

@@ -17,6 +17,7 @@ public final class ClientEndpoint {
 
   let protocols: Protocols
   let services: Services
+  let http: any HTTPService
   let connections: Connections
   private let sessions: GRPCServerContext
   private let secureSessions: GRPCServerContext
@@ -24,9 +25,10 @@ public final class ClientEndpoint {
   /// per-connection buffer would be evicted from the CPU caches between uses.
   private var output = Bytes()
 
-  init(protocols: Protocols, services: Services, connections: Connections) {
+  init(protocols: Protocols, services: Services, http: any HTTPService, connections: Connections) {
     self.protocols = protocols
     self.services = services
+    self.http = http
     self.connections = connections
     var configuration = services.pipeline.session
     configuration.acceptsHTTP = protocols != .grpc

@@ -1,5 +1,7 @@
+import ApusActors
 package import ApusBase
 package import ApusHTTP
+package import ApusScheduling
 
 /// Writes the response of an exchange. There is one implementation per HTTP version.
 package protocol HTTPResponder: AnyObject {
@@ -13,7 +15,7 @@ package protocol HTTPResponder: AnyObject {
 }
 
 /// Receives a request's body and the events of its connection.
-protocol HTTPRequestHandler: AnyObject {
+package protocol HTTPRequestHandler: AnyObject {
   /// The bytes are valid during the call only.
   func received(_ bytes: UnsafeRawBufferPointer)
   /// The body is complete.
@@ -27,23 +29,23 @@ protocol HTTPRequestHandler: AnyObject {
 }
 
 /// One HTTP request and its answer, over HTTP/1.1, HTTP/2 or a WebSocket. Loop thread.
-final class HTTPExchange {
-  let method: String
+package final class HTTPExchange {
+  package let method: String
   /// As on the request line, with the query.
-  let target: String
-  let headers: HTTP1Headers
+  package let target: String
+  package let headers: HTTP1Headers
   /// nil in tests.
   let connection: ClientConnection?
   /// The underlying call, if the request arrived over HTTP/2.
-  weak var stream: ServerCall?
+  package weak var stream: ServerCall?
   /// Receives the body, if the endpoint takes one. Released when the exchange ends.
-  var handler: (any HTTPRequestHandler)?
+  package var handler: (any HTTPRequestHandler)?
   /// Added to every answer.
-  var commonHeaders: [HTTPField] = []
+  package var commonHeaders: [HTTPField] = []
   /// Whether the body is an endless stream of messages. A unary request then consists of the first.
-  var isMessageStream = false
-  private(set) var hasBegun = false
-  private(set) var isOver = false
+  package var isMessageStream = false
+  package private(set) var hasBegun = false
+  package private(set) var isOver = false
   private weak var responder: (any HTTPResponder)?
 
   init(
@@ -57,10 +59,10 @@ final class HTTPExchange {
     self.responder = responder
   }
 
-  var path: String { String(target.prefix { $0 != "?" }) }
+  package var path: String { String(target.prefix { $0 != "?" }) }
 
   /// Values of a query parameter, with percent escapes and `+` resolved.
-  func queryValues(of name: String) -> [String] {
+  package func queryValues(of name: String) -> [String] {
     guard let mark = target.firstIndex(of: "?") else { return [] }
     return target[target.index(after: mark)...].split(separator: "&").compactMap { pair in
       let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
@@ -73,12 +75,27 @@ final class HTTPExchange {
     PercentCoding.decode(text.utf8, plusIsBlank: true)
   }
 
-  func hasQuery(_ name: String) -> Bool { !queryValues(of: name).isEmpty }
+  package func hasQuery(_ name: String) -> Bool { !queryValues(of: name).isEmpty }
 
-  // MARK: - The answer
+  // MARK: - The connection
+
+  package var isSecure: Bool { connection?.isSecure == true }
+  package var peerAddress: String { connection?.stream.peerAddress ?? "" }
+  package var responseBudget: Budget? { connection?.account.responses }
+
+  /// How many of the connection's JSON requests are being decoded on another thread.
+  package var requestsDecodedAside: Int {
+    get { connection?.requestsDecodedAside ?? 0 }
+    set { connection?.requestsDecodedAside = newValue }
+  }
+
+  /// Charges the connection's unsent output to its memory budget.
+  package func countUnread() { connection?.countUnread() }
+
+  // MARK: - The response
 
   /// Answers in one piece.
-  func respond(_ response: PageResponse) {
+  package func respond(_ response: PageResponse) {
     guard !hasBegun, !isOver else { return }
     begin(status: response.status, headers: response.headers, length: response.body.count)
     if !response.body.isEmpty { send(response.body) }
@@ -86,25 +103,25 @@ final class HTTPExchange {
   }
 
   /// Begins an answer; `send` and `end` follow.
-  func begin(status: Int, headers: [HTTPField], length: Int? = nil) {
+  package func begin(status: Int, headers: [HTTPField], length: Int? = nil) {
     guard !hasBegun, !isOver else { return }
     hasBegun = true
     responder?.begin(status: status, headers: headers + commonHeaders, length: length)
   }
 
-  func send(_ body: Bytes) {
+  package func send(_ body: Bytes) {
     guard !isOver else { return }
     responder?.send(body)
   }
 
-  func end() {
+  package func end() {
     guard !isOver else { return }
     isOver = true
     handler = nil
     responder?.end()
   }
 
-  var queuedBytes: Int { responder?.queuedBytes ?? 0 }
+  package var queuedBytes: Int { responder?.queuedBytes ?? 0 }
 
   var mayLast: Bool { handler?.mayLast ?? false }
 
@@ -125,32 +142,32 @@ final class HTTPExchange {
   }
 }
 
-/// An answer in one piece.
-struct PageResponse {
-  static let notFound = PageResponse(error: 404, "404 page not found")
+/// A complete HTTP response.
+package struct PageResponse: Sendable {
+  package static let notFound = PageResponse(error: 404, "404 page not found")
 
-  var status: Int
-  var headers: [HTTPField]
-  var body: Bytes
+  package var status: Int
+  package var headers: [HTTPField]
+  package var body: Bytes
 
-  init(status: Int, contentType: String, body: String, headers: [HTTPField] = []) {
+  package init(status: Int, contentType: String, body: String, headers: [HTTPField] = []) {
     self.init(status: status, contentType: contentType, bytes: Bytes(body.utf8), headers: headers)
   }
 
-  init(status: Int, contentType: String, bytes: Bytes, headers: [HTTPField] = []) {
+  package init(status: Int, contentType: String, bytes: Bytes, headers: [HTTPField] = []) {
     self.status = status
     self.headers = [HTTPField("Content-Type", contentType)] + headers
     body = bytes
   }
 
-  init(status: Int, headers: [HTTPField], body: String = "") {
+  package init(status: Int, headers: [HTTPField], body: String = "") {
     self.status = status
     self.headers = headers
     self.body = Bytes(body.utf8)
   }
 
-  /// An error as Go's servers word it: plain text and a line end.
-  init(error status: Int, _ text: String, headers: [HTTPField] = []) {
+  /// An error in the format of Go's `http.Error`.
+  package init(error status: Int, _ text: String, headers: [HTTPField] = []) {
     self.init(
       status: status, contentType: "text/plain; charset=utf-8", body: text + "\n",
       headers: [HTTPField("X-Content-Type-Options", "nosniff")] + headers)

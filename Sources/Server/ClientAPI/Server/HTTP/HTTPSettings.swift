@@ -1,15 +1,12 @@
-import ApusBase
-import ApusHTTP
-import ApusHTTP1
-import StoreActor
+package import ApusHTTP1
 
-/// What of the configuration concerns plain HTTP.
+/// The settings for requests that are not gRPC.
 public struct HTTPSettings: Sendable {
   /// The origins that `--cors` names; empty for `*`, and nil without the flag. See ``OriginPolicy``.
   public var origins: [String]?
   /// The host names under which browsers may reach a plaintext port, in lower case.
   public var ownHosts: Set<String> = []
-  /// Names a request without TLS may ask for; empty = all.
+  /// The host names that a request without TLS may use. Empty allows all.
   public var hosts: [String] = []
   /// Whether the API is served in JSON.
   public var servesGateway = true
@@ -33,23 +30,7 @@ public struct HTTPSettings: Sendable {
     self.commandLine = commandLine
   }
 
-  func originPolicy(isSecure: Bool) -> OriginPolicy {
+  package func originPolicy(isSecure: Bool) -> OriginPolicy {
     OriginPolicy(origins: origins, ownHosts: ownHosts, isSecure: isSecure)
-  }
-
-  /// etcd's words.
-  static func unknownHostText(_ host: String) -> String {
-    """
-
-    etcd received your request, but the Host header was unrecognized.
-
-    To fix this, choose one of the following options:
-    - Enable TLS, then any HTTPS request will be allowed.
-    - Add the hostname you want to use to the whitelist in settings.
-      - e.g. etcd --host-whitelist \(JSONValue.quoted(host))
-
-    This requirement has been added to help prevent "DNS Rebinding" attacks (CVE-2018-5702).
-
-    """
   }
 }

@@ -4,6 +4,7 @@ import ApusClientAPI
 import ApusHTTP
 import ApusObservability
 import ApusScheduling
+import ApusWebAPI
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -118,6 +119,6 @@ extension ClientServer {
     return ClientServer(
       number: 0, settings: settings, inbox: inbox, executor: loop,
       host: host, auth: auth, metrics: metrics, log: .silent(),
-      startedAt: .milliseconds(incarnation << 20))
+      startedAt: .milliseconds(incarnation << 20), http: HTTPRouter.init)
   }
 }

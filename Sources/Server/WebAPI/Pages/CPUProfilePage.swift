@@ -1,32 +1,30 @@
 import ApusActors
 import ApusBase
+import ApusClientAPI
 import ApusProfiling
 import Synchronization
 
 /// Serves `/debug/pprof/profile`. Sampling and naming run on a thread of their own.
 final class CPUProfilePage: HTTPRequestHandler {
   private static let secondsDefault = 30
-  /// The page needs no login, and one profile keeps all others out.
+  /// Limited because the endpoint needs no login, and one profile blocks all others.
   private static let secondsMax = 3600
 
   /// The state that all servers of the process share.
   private struct Profiler {
     /// The first profile starts it.
     var thread: ThreadExecutor?
-    /// The request whose profile is wanted.
-    var request: UInt64?
+    /// The number of the request whose profile is being recorded.
+    var request: Int?
+    var requestCount = 0
   }
 
   private static let profiler = Mutex(Profiler())
 
-  private let pipeline: RequestPipeline
-  private let inbox: Inbox<ServerInput>
-  private var running: (id: UInt64, exchange: HTTPExchange)?
+  private let server: ServerHandle
+  private var running: HTTPExchange?
 
-  init(_ pipeline: RequestPipeline, inbox: Inbox<ServerInput>) {
-    self.pipeline = pipeline
-    self.inbox = inbox
-  }
+  init(_ server: ServerHandle) { self.server = server }
 
   /// The default and the refusal of a second profile are those of Go's `net/http/pprof.Profile`.
   func serve(_ exchange: HTTPExchange) {
@@ -36,24 +34,18 @@ final class CPUProfilePage: HTTPRequestHandler {
       return exchange.respond(
         PageResponse(profileError: 400, "apus: seconds must be at most \(Self.secondsMax)"))
     }
-    let id = pipeline.member.ids.next()
     do {
-      guard let thread = try Self.claimThread(for: id) else {
+      guard let (thread, request) = try Self.claimThread() else {
         return exchange.respond(Self.failure("cpu profiling already in use"))
       }
-      running = (id, exchange)
+      running = exchange
       exchange.handler = self
-      thread.execute { [inbox] in Self.record(id, for: .seconds(seconds), to: inbox) }
+      let finish = server.completion { [self] (response: PageResponse?) in
+        if running === exchange, let response { release()?.respond(response) }
+      }
+      thread.execute { finish(Self.record(request, for: .seconds(seconds))) }
     } catch {
       exchange.respond(Self.failure("\(error)"))
-    }
-  }
-
-  func recorded(_ id: UInt64, _ result: Result<Bytes, SystemCallError>) {
-    guard running?.id == id else { return }
-    switch result {
-    case .success(let bytes): release()?.respond(PageResponse(profile: bytes))
-    case .failure(let error): release()?.respond(Self.failure("\(error)"))
     }
   }
 
@@ -62,29 +54,31 @@ final class CPUProfilePage: HTTPRequestHandler {
     release()?.respond(PageResponse(profileError: 503, "apus: the member is stopping"))
   }
 
-  /// Nil while another profile is wanted.
-  private static func claimThread(for id: UInt64) throws -> ThreadExecutor? {
+  /// Returns nil while another profile is being recorded.
+  private static func claimThread() throws -> (ThreadExecutor, request: Int)? {
     try profiler.withLock {
       guard $0.request == nil else { return nil }
-      if $0.thread == nil { $0.thread = try ThreadExecutor(name: "apus-profile") }
-      $0.request = id
-      return $0.thread
+      let thread = try $0.thread ?? ThreadExecutor(name: "apus-profile")
+      $0.requestCount += 1
+      ($0.thread, $0.request) = (thread, $0.requestCount)
+      return (thread, $0.requestCount)
     }
   }
 
   /// Stops the sampling, and returns the exchange that has waited for it.
   private func release() -> HTTPExchange? {
-    guard let exchange = running.take()?.exchange else { return nil }
+    guard let exchange = running.take() else { return nil }
     Self.profiler.withLock { $0.request = nil }
     return exchange
   }
 
-  private static func record(_ id: UInt64, for duration: Duration, to inbox: Inbox<ServerInput>) {
+  /// Returns nil if the request was released meanwhile.
+  private static func record(_ request: Int, for duration: Duration) -> PageResponse? {
     do throws(SystemCallError) {
-      let profile = try CPUSampler.profile(for: duration) { profiler.withLock { $0.request == id } }
-      if let profile { inbox.send(.profiled(id: id, .success(profile.encoded()))) }
+      return try CPUSampler.profile(for: duration) { profiler.withLock { $0.request == request } }
+        .map { PageResponse(profile: $0.encoded()) }
     } catch {
-      inbox.send(.profiled(id: id, .failure(error)))
+      return failure("\(error)")
     }
   }
 

@@ -1,6 +1,7 @@
 import ApusBase
+import ApusClientAPI
 
-/// Collects the body of a request that is looked at once it is complete.
+/// Collects the body of a request for a handler that needs all of it.
 final class BodyReader: HTTPRequestHandler {
   private let bytesMax: Int
   private let onComplete: (Bytes?) -> Void

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusClientAPI
 import ApusHTTP
 import ApusObservability
 import ApusStorage
@@ -8,16 +9,16 @@ import RaftActor
 import StoreActor
 import SwiftProtobuf
 
-/// Something `/livez` or `/readyz` looks at, by the name that etcd gives it.
+/// A check of `/livez` or `/readyz`, under etcd's name.
 enum HealthCheck: String, CaseIterable {
   case dataCorruption = "data_corruption"
   case serializableRead = "serializable_read"
   case linearizableRead = "linearizable_read"
   case nonLearner = "non_learner"
 
-  /// What asks whether the process serves at all.
+  /// The checks of `/livez`: whether the process serves at all.
   static let live: [HealthCheck] = [.serializableRead]
-  /// What asks whether it should be sent traffic.
+  /// The checks of `/readyz`: whether it should be sent traffic.
   static let ready: [HealthCheck] = [
     .dataCorruption, .serializableRead, .linearizableRead, .nonLearner,
   ]
@@ -25,7 +26,7 @@ enum HealthCheck: String, CaseIterable {
 
 /// The pages `/health`, `/livez` and `/readyz`.
 struct HealthPages {
-  let pipeline: RequestPipeline
+  let server: ServerHandle
 
   // MARK: - /health
 
@@ -33,16 +34,14 @@ struct HealthPages {
   func health(_ exchange: HTTPExchange) {
     let excluded = exchange.queryValues(of: "exclude")
     let isSerializable = exchange.queryValues(of: "serializable").first == "true"
-    if let alarm = pipeline.member.storeStatus.alarms.first(where: {
-      !excluded.contains($0.kind.name)
-    }) {
+    if let alarm = server.storeStatus.alarms.first(where: { !excluded.contains($0.kind.name) }) {
       return exchange.respond(healthAnswer("ALARM \(alarm.kind.name)"))
     }
     // The serializable form is used as a liveness probe, and a restart repairs no value.
-    if !isSerializable, let damage = pipeline.member.storeStatus.valueDamage {
+    if !isSerializable, let damage = server.storeStatus.valueDamage {
       return exchange.respond(healthAnswer(damage.healthReason))
     }
-    if !isSerializable, pipeline.member.leader == 0 {
+    if !isSerializable, !server.hasLeader {
       return exchange.respond(healthAnswer("RAFT NO LEADER"))
     }
     readOnce(serializable: isSerializable) { error in
@@ -52,13 +51,13 @@ struct HealthPages {
 
   private func healthAnswer(_ reason: String?) -> PageResponse {
     guard let reason else {
-      pipeline.member.metrics.health.success.increment()
+      server.metrics.health.success.increment()
       return PageResponse(
         status: 200, contentType: "text/plain; charset=utf-8",
         body: "{\"health\":\"true\",\"reason\":\"\"}")
     }
-    pipeline.member.metrics.health.failures.increment()
-    pipeline.member.log.warn("serving /health false", ("reason", reason))
+    server.metrics.health.failures.increment()
+    server.log.warn("serving /health false", ("reason", reason))
     return PageResponse(
       error: 503, "{\"health\":\"false\",\"reason\":\(JSONValue.quoted(reason))}")
   }
@@ -66,15 +65,14 @@ struct HealthPages {
   private func readOnce(serializable: Bool, _ done: @escaping (EtcdError?) -> Void) {
     // Reads are served from memory meanwhile, so they would not show it. Liveness probes are left
     // alone, because a restart does not help a disk.
-    if !serializable, pipeline.member.isStoreStalled {
+    if !serializable, server.isStoreStalled {
       return done(EtcdError(.unavailable, "apus: the disk of the store completes no write"))
     }
     let request = Etcdserverpb_RangeRequest.with {
       $0.key = .init("health".utf8)
       $0.limit = 1
     }
-    pipeline.reads.read(.range(RangeOperation(request)), serializable ? .local : .linearizable) {
-      outcome in
+    server.read(.range(RangeOperation(request)), linearizable: !serializable) { outcome in
       if case .failure(let error) = outcome { done(error) } else { done(nil) }
     }
   }
@@ -98,12 +96,12 @@ struct HealthPages {
 
   func probe(_ exchange: HTTPExchange, _ path: String) {
     var checks = Self.checks(of: path) ?? []
-    // Leaving checks out is for the whole of a probe, not for one of them.
+    // `exclude` applies to a whole probe, not to a single check.
     if path == "/livez" || path == "/readyz" {
       let excluded = exchange.queryValues(of: "exclude")
       let unknown = excluded.filter { name in !checks.contains { $0.rawValue == name } }
       if !unknown.isEmpty {
-        pipeline.member.log.warn(
+        server.log.warn(
           "some health checks cannot be excluded", ("missing-health-checks", unknown))
       }
       checks.removeAll { excluded.contains($0.rawValue) }
@@ -111,7 +109,7 @@ struct HealthPages {
     let kind = path.hasPrefix("/readyz") ? "readyz" : "livez"
     run(checks, after: []) { results in
       for (check, failure) in results {
-        self.pipeline.member.metrics.health.record(
+        self.server.metrics.health.record(
           type: kind, name: check.rawValue, success: failure == nil)
       }
       exchange.respond(
@@ -135,17 +133,17 @@ struct HealthPages {
   private func run(_ check: HealthCheck, _ done: @escaping (String?) -> Void) {
     switch check {
     case .dataCorruption:
-      let isCorrupt = pipeline.member.storeStatus.alarms.contains { $0.kind == .corrupt }
+      let isCorrupt = server.storeStatus.alarms.contains { $0.kind == .corrupt }
       // Without a better member, a load balancer must keep the intact keys reachable here.
-      let damage = pipeline.member.storeStatus.valueDamage.flatMap { $0.hasIntactPeer ? $0 : nil }
+      let damage = server.storeStatus.valueDamage.flatMap { $0.hasIntactPeer ? $0 : nil }
       done(isCorrupt ? "alarm activated: CORRUPT" : damage?.healthReason)
     case .serializableRead, .linearizableRead:
       readOnce(serializable: check == .serializableRead) { error in
         done(error.map { "range error: \($0.message)" })
       }
-    case .nonLearner where pipeline.member.settings.isLeaving:
+    case .nonLearner where server.settings.isLeaving:
       done("the member is leaving the cluster")
-    case .nonLearner: done(pipeline.member.isRefusingLearner ? "not supported for learner" : nil)
+    case .nonLearner: done(server.isRefusingLearner ? "not supported for learner" : nil)
     }
   }
 

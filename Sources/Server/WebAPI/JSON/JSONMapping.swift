@@ -1,11 +1,12 @@
 import ApusBase
+import ApusClientAPI
 import EtcdAPI
 import FoundationEssentials
 import StoreActor
 import SwiftProtobuf
 
-/// Why a request's JSON is not its message.
-public struct JSONFailure: Error, Equatable {
+/// Why a request's JSON cannot be decoded as its message.
+struct JSONFailure: Error, Equatable {
   let text: String
 }
 

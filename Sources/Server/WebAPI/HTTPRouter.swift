@@ -1,4 +1,5 @@
 import ApusBase
+package import ApusClientAPI
 import ApusCompatibility
 import ApusHTTP
 import ApusHTTP1
@@ -7,37 +8,45 @@ import EtcdAPI
 import RaftActor
 import StoreActor
 
-/// What is served over plain HTTP: the API in JSON, and pages beside it.
-struct HTTPRouter {
-  let pipeline: RequestPipeline
-  let json: JSONGateway
-  let relay: MemberRelay
-  let checkups: CheckupPage
-  let health: HealthPages
-  let metrics: MetricsPage
-  let profiles: ProfilePages
+/// Routes the requests that are not gRPC to the JSON gateway, the web UI and the other endpoints.
+package final class HTTPRouter: HTTPService {
+  package static var gatewayPaths: [String] { JSONRoute.paths }
 
-  /// Serves a request on the client addresses.
-  func serve(_ exchange: HTTPExchange) {
+  private let server: ServerHandle
+  private let settings: HTTPSettings
+  private let json: JSONGateway
+  private let health: HealthPages
+  private let metrics: MetricsPage
+  private let profiles: ProfilePages
+  private let relay: MemberRelay
+  private let ui: UIPages
+
+  package init(_ server: ServerHandle) {
+    self.server = server
+    settings = server.settings.http
+    json = JSONGateway(server: server)
+    health = HealthPages(server: server)
+    metrics = MetricsPage(server)
+    profiles = ProfilePages(server: server, cpu: CPUProfilePage(server))
+    relay = MemberRelay(server: server, metrics: metrics)
+    ui = UIPages(json: json, relay: relay, checkups: CheckupPage(server: server))
+  }
+
+  package func serve(_ exchange: HTTPExchange) {
     if let refusal = hostRefusal(exchange) { return exchange.respond(refusal) }
-    if pipeline.member.settings.http.servesUI, UIPages.covers(exchange.path) {
-      return UIPages(json: json, relay: relay, checkups: checkups).serve(exchange)
-    }
+    let path = exchange.path
+    if settings.servesUI, UIPages.covers(path) { return ui.serve(exchange) }
     if exchange.method == "OPTIONS" {
       return exchange.respond(PageResponse(status: 200, headers: []))
     }
-    let path = exchange.path
-    if path.hasPrefix("/v3/") || path.hasPrefix("/v3beta/"),
-      pipeline.member.settings.http.servesGateway
-    {
+    if path.hasPrefix("/v3/") || path.hasPrefix("/v3beta/"), settings.servesGateway {
       let path = path.hasPrefix("/v3/") ? path : "/v3/" + path.dropFirst("/v3beta/".count)
       if cleaned(path) == path { return json.serve(exchange, path: path) }
     }
     page(exchange, path)
   }
 
-  /// Serves a request on the addresses of `--listen-metrics-urls`.
-  func serveMetrics(_ exchange: HTTPExchange) {
+  package func serveMetrics(_ exchange: HTTPExchange) {
     let path = exchange.path
     if path == "/metrics" || path == "/health" || health.isProbe(path) {
       page(exchange, path)
@@ -45,6 +54,10 @@ struct HTTPRouter {
       exchange.respond(.notFound)
     }
   }
+
+  package func serve(_ call: RelayedCall) { relay.serve(call) }
+
+  package func shutDown() { profiles.cpu.shutDown() }
 
   private func page(_ exchange: HTTPExchange, _ path: String) {
     switch path {
@@ -55,13 +68,13 @@ struct HTTPRouter {
         exchange.respond(
           PageResponse(
             status: 200, contentType: "application/json",
-            body: pipeline.member.storeStatus.membership.versions.json(
-              storage: pipeline.member.metrics.wayBack.state?.storageVersion)))
+            body: server.storeStatus.membership.versions.json(
+              storage: server.metrics.wayBack.state?.storageVersion)))
       }
     case "/metrics": metrics.serve(exchange)
     case "/debug/vars":
-      getOnly(exchange) { exchange.respond(DebugVariables(pipeline: pipeline).page()) }
-    case _ where path.hasPrefix("/debug/pprof/") && pipeline.member.settings.http.servesProfiles:
+      getOnly(exchange) { exchange.respond(DebugVariables(server: server).page()) }
+    case _ where path.hasPrefix("/debug/pprof/") && settings.servesProfiles:
       profiles.serve(exchange, name: String(path.dropFirst("/debug/pprof/".count)))
     default:
       guard let target = redirection(path) else { return exchange.respond(.notFound) }
@@ -77,26 +90,16 @@ struct HTTPRouter {
     body()
   }
 
-  // MARK: - Who may ask
+  // MARK: - DNS rebinding
 
-  /// The CORS headers, which tell a browser whether the page may read the response.
-  func commonHeaders(_ headers: HTTP1Headers, policy: OriginPolicy) -> [HTTPField] {
-    guard let origin = policy.allowedOrigin(headers) else { return [] }
-    return [
-      HTTPField("Access-Control-Allow-Headers", "accept, content-type, authorization"),
-      HTTPField("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE"),
-      HTTPField("Access-Control-Allow-Origin", origin),
-    ]
-  }
-
-  /// A page that was loaded from elsewhere may have its name resolve to this member's address: what
-  /// comes without TLS must name a host that is expected.
+  /// A foreign page can make its host name resolve to this member's address. So a request without
+  /// TLS must name an expected host.
   private func hostRefusal(_ exchange: HTTPExchange) -> PageResponse? {
-    guard exchange.connection?.isSecure != true else { return nil }
-    let (settings, header) = (pipeline.member.settings.http, exchange.headers.first("host") ?? "")
+    guard !exchange.isSecure else { return nil }
+    let header = exchange.headers.first("host") ?? ""
     let text: String
     if !settings.hosts.isEmpty, !settings.hosts.contains(OriginPolicy.hostName(header)) {
-      text = HTTPSettings.unknownHostText(OriginPolicy.hostName(header))
+      text = Self.unknownHostText(OriginPolicy.hostName(header))
     } else if settings.originPolicy(isSecure: false).isForForeignHost(exchange.headers) {
       text =
         "apus: this member does not advertise the host name \(JSONValue.quoted(header)), so a "
@@ -105,23 +108,37 @@ struct HTTPRouter {
     } else {
       return nil
     }
-    pipeline.member.log.warn(
+    server.log.warn(
       "rejecting HTTP request to prevent DNS rebinding attacks",
       ("host", OriginPolicy.hostName(header)))
     exchange.commonHeaders = []
     return PageResponse(error: 421, text)
   }
 
+  /// etcd's text.
+  private static func unknownHostText(_ host: String) -> String {
+    """
+
+    etcd received your request, but the Host header was unrecognized.
+
+    To fix this, choose one of the following options:
+    - Enable TLS, then any HTTPS request will be allowed.
+    - Add the hostname you want to use to the whitelist in settings.
+      - e.g. etcd --host-whitelist \(JSONValue.quoted(host))
+
+    This requirement has been added to help prevent "DNS Rebinding" attacks (CVE-2018-5702).
+
+    """
+  }
+
   // MARK: - Redirections
 
-  /// Where a path that is nobody's should have gone to, by the rules of Go's router.
+  /// Where Go's router redirects a path that has no handler.
   private func redirection(_ path: String) -> String? {
     let clean = cleaned(path)
     if clean != path { return clean }
-    if path == "/v3", pipeline.member.settings.http.servesGateway { return "/v3/" }
-    if path == "/debug/pprof", pipeline.member.settings.http.servesProfiles {
-      return "/debug/pprof/"
-    }
+    if path == "/v3", settings.servesGateway { return "/v3/" }
+    if path == "/debug/pprof", settings.servesProfiles { return "/debug/pprof/" }
     return nil
   }
 

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusClientAPI
 import ApusHTTP
 import ApusObservability
 import ApusProfiling
@@ -11,7 +12,7 @@ struct ProfilePages {
   /// Between the measurements that ``KeyIndex`` gives.
   private static let indexBytesPerKey = 100
 
-  let pipeline: RequestPipeline
+  let server: ServerHandle
   let cpu: CPUProfilePage
 
   /// - Parameter name: what follows `/debug/pprof/`.
@@ -24,7 +25,7 @@ struct ProfilePages {
   private func page(_ name: String, asText: Bool) -> PageResponse {
     switch name {
     case "": text(Self.index)
-    case "cmdline": text(pipeline.member.settings.http.commandLine.joined(separator: "\0"))
+    case "cmdline": text(server.settings.http.commandLine.joined(separator: "\0"))
     case "heap", "allocs": asText ? text(memoryText) : PageResponse(profile: memory.encoded())
     case "goroutine" where !asText: PageResponse(profile: threadProfile.encoded())
     case "goroutine", "threadcreate": text("\(name) profile: \(threadText)")
@@ -65,15 +66,15 @@ struct ProfilePages {
   /// Divides the resident memory by counters that the member keeps anyway. Asking the allocator, or
   /// reading `/proc/self/smaps`, would block other threads for longer the more memory there is.
   private var memory: Profile {
-    let budget = pipeline.member.settings.memory
+    let budget = server.settings.memory
     let events = budget.events.used
     let uses: [(name: String, bytes: Int)] = [
       ("incoming requests", budget.incoming.used + budget.overflow.used),
       ("queued requests", budget.queued.used),
       ("unsent responses", budget.responses.used - events),
       ("unsent watch events", events),
-      ("backup buffer", Int(clamping: pipeline.member.metrics.backup.bufferedBytes.value)),
-      ("key index (estimated)", pipeline.member.storeStatus.keyCount * Self.indexBytesPerKey),
+      ("backup buffer", Int(clamping: server.metrics.backup.bufferedBytes.value)),
+      ("key index (estimated)", server.storeStatus.keyCount * Self.indexBytesPerKey),
       ("other memory", .max),
     ]
     var rest = ProcessMemory.ownBytes ?? 0
@@ -94,8 +95,7 @@ struct ProfilePages {
     return "memory of the process\n" + memory.map { "\($0)\n" }.joined()
   }
 
-  /// The fields of Go's `memstats` that mean something here: memory in use, and all that was asked of
-  /// the system, bytes.
+  /// The fields of Go's `memstats` that have a meaning here: resident and virtual bytes.
   static var memoryStatistics: String {
     let (resident, virtual) = sizes
     return "{\"Alloc\":\(resident),\"Sys\":\(virtual)}"

@@ -1,7 +1,8 @@
 import ApusBase
+import ApusClientAPI
 import ApusHTTP
 
-/// The page for operators: its files, and its way to the API.
+/// Serves the web UI under `/ui/`: its files, and its calls of the API.
 struct UIPages {
   let json: JSONGateway
   let relay: MemberRelay
@@ -30,8 +31,8 @@ struct UIPages {
     exchange.respond(file.response(to: exchange.headers))
   }
 
-  /// A call of the API by the page itself: by nobody else's page in the same browser, which would have the
-  /// operator's certificate as well.
+  /// Only the web UI may call, because another page in the same browser would present the operator's
+  /// certificate too.
   private func call(_ exchange: HTTPExchange, _ path: Substring) {
     guard Self.isOwnPage(exchange.headers) else {
       return exchange.respond(
@@ -50,7 +51,7 @@ struct UIPages {
   }
 }
 
-/// One file of the page, as it is in `Sources/Server/ClientAPI/Pages/UI`.
+/// One file of the web UI, embedded from `Sources/Server/WebAPI/UI`.
 struct UIFile: Sendable {
   let type: String
   /// Changes with the text.
@@ -63,7 +64,7 @@ struct UIFile: Sendable {
     self.text = text
   }
 
-  /// Text never becomes markup or script, and nothing is loaded from, sent to or shown by others.
+  /// Forbids turning text into markup or script, using other origins, and being framed.
   private static let policy = [
     "default-src 'none'", "script-src 'self'", "style-src 'self'", "img-src 'self'",
     "connect-src 'self'", "base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'",
@@ -77,7 +78,7 @@ struct UIFile: Sendable {
     HTTPField("Referrer-Policy", "no-referrer"),
     HTTPField("Cross-Origin-Opener-Policy", "same-origin"),
     HTTPField("Cross-Origin-Resource-Policy", "same-origin"),
-    // Kept, but asked for each time: the next release has another page.
+    // The browser caches the file but revalidates it, because an upgrade changes it.
     HTTPField("Cache-Control", "no-cache"),
   ]
 

@@ -1,19 +1,20 @@
 import ApusActors
 import ApusBase
+import ApusClientAPI
 import ApusHTTP
 import RaftActor
 import StoreActor
 
 /// The page `/debug/vars`.
 struct DebugVariables {
-  let pipeline: RequestPipeline
+  let server: ServerHandle
 
   /// What etcd publishes under Go's expvar, in its order.
   func page() -> PageResponse {
-    pipeline.member.refreshStatus()
+    server.refreshStatus()
     let text = """
       {
-      "cmdline": \(JSONValue.strings(pipeline.member.settings.http.commandLine).line()),
+      "cmdline": \(JSONValue.strings(server.settings.http.commandLine).line()),
       "file_descriptor_limit": \(DescriptorLimit.current ?? 0),
       "memstats": \(ProfilePages.memoryStatistics),
       "raft.status": \(raftVariables)
@@ -24,7 +25,7 @@ struct DebugVariables {
   }
 
   private var raftVariables: String {
-    let status = pipeline.member.raftStatus
+    let status = server.raftStatus
     let progress =
       status.role == .leader
       ? status.peers.map { peer in
@@ -33,7 +34,7 @@ struct DebugVariables {
       }.joined(separator: ",") : ""
     return "{\"id\":\"\(status.id.hex)\",\"term\":\(status.term),\"vote\":\"\(status.vote.hex)\","
       + "\"commit\":\(status.commit),\"lead\":\"\(status.leader.hex)\","
-      + "\"raftState\":\"\(status.role.stateName)\",\"applied\":\(pipeline.member.storeStatus.applied),"
+      + "\"raftState\":\"\(status.role.stateName)\",\"applied\":\(server.storeStatus.applied),"
       + "\"progress\":{\(progress)},\"leadtransferee\":\"\(status.transferee.hex)\"}"
   }
 }

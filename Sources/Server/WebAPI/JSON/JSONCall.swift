@@ -1,16 +1,17 @@
 import ApusBase
+import ApusClientAPI
 import ApusHTTP
 import ApusScheduling
 import EtcdAPI
 import StoreActor
 
-/// One call of the API that came as JSON over HTTP: turns the body into the call's messages, and its
-/// answers into the HTTP answer. The call itself is made like any other.
+/// One call through the JSON gateway. It converts the HTTP body into protobuf requests, and the
+/// responses back into JSON. The services see an ordinary gRPC call.
 final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   /// Larger messages are converted on another thread. A megabyte takes about 8 ms, and this thread
   /// also serves other clients and may send Raft's heartbeats.
   static let inlineBytesMax = 16 << 10
-  /// Of a long answer so much is copied to the connection at a time.
+  /// How much of a long response is copied to the connection at a time.
   private static let portionBytes = 256 << 10
   /// Messages, and their bytes, that may wait for a paused call.
   private static let withheldMax = 1000
@@ -18,8 +19,8 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
 
   private let exchange: HTTPExchange
   private let route: JSONRoute
-  private let services: Services
-  /// Of the largest message accepted.
+  private let server: ServerHandle
+  /// The size of the largest message that is accepted.
   private let messageBytesMax: Int
   /// Accounts for the value that is arriving or being decoded.
   private var requestMemory: Permit
@@ -44,24 +45,24 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   private var answer: Bytes?
   private var unsent: ArraySlice<UInt8> = []
   private var isOver = false
-  /// Answers on the other thread, and their bytes.
+  /// The responses that the other thread is encoding, and their bytes.
   private var aside = (count: 0, bytes: 0)
-  /// How the call ended while some were there.
+  /// The call's status, if it ended while responses were being encoded.
   private var ending: GRPCStatus?
 
   /// - Parameter deadline: absolute time by which the client wants its answer.
   init(
     _ exchange: HTTPExchange, route: JSONRoute, metadata: HeaderFields, deadline: Instant?,
-    services: Services
+    server: ServerHandle
   ) {
-    requestMemory = Permit(of: services.pipeline.member.settings.memory.incoming)
-    responseMemory = Permit(of: exchange.connection?.account.responses)
+    requestMemory = Permit(of: server.settings.memory.incoming)
+    responseMemory = Permit(of: exchange.responseBudget)
     self.exchange = exchange
     self.route = route
     self.metadata = metadata
     self.deadline = deadline
-    messageBytesMax = services.pipeline.session.receiveMessageBytesMax
-    self.services = services
+    messageBytesMax = server.session.receiveMessageBytesMax
+    self.server = server
   }
 
   var mayLast: Bool { route.method.mayLast }
@@ -117,21 +118,21 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     // large requests of its connection, because it would otherwise overtake them.
     let goesAside =
       text.count > Self.inlineBytesMax && !route.method.isBidirectional
-      || route.method.mayWriteKeys && exchange.connection?.requestsDecodedAside ?? 0 > 0
+      || route.method.mayWriteKeys && exchange.requestsDecodedAside > 0
     if goesAside { noteHeld() }
     guard !isOver else { return }
     var value = Bytes()
     swap(&value, &text)
     guard goesAside else { return decoded(route.decodeResult(value)) }
     (isDecoding, hasRequest) = (true, true)
-    exchange.connection?.requestsDecodedAside += 1
-    services.json.decodeAside(self, route, value)
+    exchange.requestsDecodedAside += 1
+    server.runAside(.json, { [route, value] in route.decodeResult(value) }, then: decodedAside)
   }
 
   /// The other thread has decoded the call's only request. The rest of the body does not matter.
-  func decodedAside(_ result: Result<Bytes, JSONFailure>) {
+  private func decodedAside(_ result: Result<Bytes, JSONFailure>) {
     (isDecoding, hasRequest) = (false, false)
-    exchange.connection?.requestsDecodedAside -= 1
+    exchange.requestsDecodedAside -= 1
     decoded(result)
     halfClose()
   }
@@ -155,14 +156,14 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     begin()
     guard let call, !call.isFinished else { return }
     if call.isPaused {
-      // The stream's window, so to speak: a client that sends ahead without end is cut off.
+      // This replaces HTTP/2's flow control: a client that sends too far ahead is cut off.
       withheldBytes += message.count
       guard withheld.count < Self.withheldMax, withheldBytes < Self.withheldBytesMax else {
         return hasEnded = true
       }
       withheld.append(message)
     } else {
-      message.withUnsafeBytes { services.received(call, $0) }
+      server.received(call, message)
     }
   }
 
@@ -173,7 +174,7 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
       path: route.method.path, route: route.method.rawValue, deadline: deadline, fields: metadata,
       owner: self)
     self.call = call
-    services.started(call, on: exchange.connection)
+    server.started(call, by: exchange)
   }
 
   private func halfClose() {
@@ -182,11 +183,11 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     text = []
     noteHeld()
     begin()
-    if let call, !call.isFinished, withheld.isEmpty { services.clientFinished(call) }
+    if let call, !call.isFinished, withheld.isEmpty { server.clientFinished(call) }
   }
 
-  /// What is no JSON, or not that of the message. A stream takes it for its client's end, once it
-  /// has begun.
+  /// The body is not JSON, or does not match the message. After its first request, a stream treats
+  /// this as the client's half-close.
   private func malformed(_ reason: String) {
     guard !hasRequest else { return halfClose() }
     hasEnded = true
@@ -203,15 +204,15 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     hasEnded = true
     text = []
     guard let call, !call.isFinished else { return fail(status) }
-    if call.cancelLocally() { services.cancelled(call) }
+    server.cancel(call)
     self.call(call, finished: status)
   }
 
   func writable() {
     guard unsent.isEmpty else { return sendPortion() }
-    // What is still being written in JSON makes itself heard when it is sent.
+    // `encoded` calls this again when the pending responses have been sent.
     guard aside.bytes <= Self.inlineBytesMax else { return }
-    if let call, !call.isFinished { services.becameWritable(call) }
+    if let call, !call.isFinished { server.becameWritable(call) }
   }
 
   func gone() {
@@ -222,7 +223,7 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     noteHeld()
     guard let call else { return }
     self.call = nil
-    if call.cancelLocally() { services.cancelled(call) }
+    server.cancel(call)
   }
 
   // MARK: - The answer
@@ -248,41 +249,45 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   func call(_ call: ServerCall, sentPieces pieces: [Bytes]) {
     guard !isOver else { return }
     let byteCount = pieces.reduce(0) { $0 + $1.count }
-    let limit = services.pipeline.member.settings.memory.responseBytesMax / Limits.jsonExpansion
+    let limit = server.settings.memory.responseBytesMax / Limits.jsonExpansion
     // As over gRPC, the previous values of an applied write are returned whatever their size.
     let isWrite = route.method == .put || route.method == .deleteRange
     guard route.isStreaming || isPaced || isWrite || byteCount <= limit else {
       return fail(GRPCStatus(route.method == .txn ? Self.txnExceedsMemory : .responseExceedsMemory))
     }
-    // Those that follow one on the other thread must not overtake it.
+    // A small response must not overtake a large one on the other thread.
     guard aside.count > 0 || byteCount > Self.inlineBytesMax else {
       return deliver(try? route.encode(Bytes(joining: pieces)))
     }
     aside.count += 1
     aside.bytes += byteCount
     responseMemory.resize(to: aside.bytes * Limits.jsonExpansion)
-    services.json.encodeAside(self, route, pieces, byteCount: byteCount)
+    server.runAside(.json) { [route] in
+      try? route.encode(Bytes(joining: pieces))
+    } then: { [self] json in
+      encoded(json, messageBytes: byteCount)
+    }
   }
 
-  /// The other thread is done with a message of so many bytes. Nil: it has no JSON form.
-  func encoded(_ json: Bytes?, messageBytes: Int) {
+  /// The other thread has encoded a response. `json` is nil if that has failed.
+  private func encoded(_ json: Bytes?, messageBytes: Int) {
     aside.count -= 1
     aside.bytes -= messageBytes
     guard !isOver else { return }
     deliver(json)
-    exchange.connection?.countUnread()
+    exchange.countUnread()
     responseMemory.resize(to: isOver ? 0 : aside.bytes * Limits.jsonExpansion)
     guard !isOver else { return }
     if aside.count == 0, let ending { return end(ending) }
-    // HTTP/2 tells only of what has been above this mark on the connection itself.
-    if queuedBytes <= services.pipeline.session.writableLowBytes { writable() }
+    // HTTP/2 reports writability only after its own queue has exceeded this mark.
+    if queuedBytes <= server.session.writableLowBytes { writable() }
   }
 
   private func deliver(_ json: Bytes?) {
     guard !isOver else { return }
     guard let json else {
-      // Our own answer: nothing a client could have caused.
-      if let call, call.cancelLocally() { services.cancelled(call) }
+      // No client can cause this, because the response is our own.
+      if let call { server.cancel(call) }
       return end(GRPCStatus(.internal, "apus: the response cannot be encoded as JSON"))
     }
     guard route.isStreaming || isPaced else { return answer = json }
@@ -346,9 +351,9 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     while !withheld.isEmpty, !call.isPaused, !call.isFinished {
       let message = withheld.removeFirst()
       withheldBytes -= message.count
-      message.withUnsafeBytes { services.received(call, $0) }
+      server.received(call, message)
     }
-    if hasEnded, withheld.isEmpty, !call.isFinished { services.clientFinished(call) }
+    if hasEnded, withheld.isEmpty, !call.isFinished { server.clientFinished(call) }
   }
 
   private func fail(_ status: GRPCStatus) {

@@ -1,11 +1,11 @@
 import ApusBase
+import ApusClientAPI
 import ApusUsage
 import EtcdAPI
 import FoundationEssentials
 import SwiftProtobuf
 
-/// What one path of the JSON gateway stands for: a method of the API, and how its messages are written
-/// in JSON.
+/// One path of the JSON gateway: its method of the API, and the JSON codecs of its messages.
 struct JSONRoute: Sendable {
   /// Requests larger than a message may be are refused before they are decoded: base64 needs a third
   /// more, and names and spaces some.

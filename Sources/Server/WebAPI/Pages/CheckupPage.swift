@@ -1,30 +1,23 @@
-import ApusActors
 import ApusBase
+import ApusClientAPI
 import ApusDiagnosis
 import ApusHTTP
 import ApusUsage
 import EtcdAPI
 
-/// Judges a cluster for the page, as `apusctl doctor` does: the page gathers the figures, this asks nobody.
-final class CheckupPage {
+/// Runs the checks of `apusctl doctor` on the measurements that the web UI has gathered.
+struct CheckupPage {
   private static let figuresBytesMax = 16 << 20
 
-  private let pipeline: RequestPipeline
-  private let inbox: Inbox<ServerInput>
-  private var judging: [UInt64: HTTPExchange] = [:]
-
-  init(_ pipeline: RequestPipeline, inbox: Inbox<ServerInput>) {
-    self.pipeline = pipeline
-    self.inbox = inbox
-  }
+  let server: ServerHandle
 
   func serve(_ exchange: HTTPExchange) {
     do throws(EtcdError) {
-      try pipeline.callers.requireUser(exchange)
+      try server.requireUser(exchange)
     } catch {
       return exchange.respond(JSONStatus.response(GRPCStatus(error)))
     }
-    exchange.handler = BodyReader(bytesMax: Self.figuresBytesMax) { [self] figures in
+    exchange.handler = BodyReader(bytesMax: Self.figuresBytesMax) { figures in
       guard let figures else {
         return exchange.respond(
           PageResponse(error: 413, "apus: the checkup request lists too many members"))
@@ -35,24 +28,15 @@ final class CheckupPage {
 
   /// The metrics of ten members are a megabyte, so they are read on another thread.
   private func judge(_ figures: Bytes, for exchange: HTTPExchange) {
-    let id = pipeline.member.ids.next()
-    judging[id] = exchange
-    pipeline.member.host.runAside(.json) { [inbox] in
-      let figures = JSONValue(parsing: String(decoding: figures, as: UTF8.self))
-        .flatMap { ClusterFigures(page: $0) }
-      let answer = figures.map { Bytes(Checkup($0).json.compactText.utf8) }
-      inbox.send(.encodedJSON(id: id, answer))
+    server.runAside(.json) {
+      JSONValue(parsing: String(decoding: figures, as: UTF8.self))
+        .flatMap { ClusterFigures(page: $0) }.map { Bytes(Checkup($0).json.compactText.utf8) }
+    } then: { json in
+      exchange.respond(
+        json.map { PageResponse(status: 200, contentType: "application/json", bytes: $0) }
+          ?? PageResponse(
+            error: 400, "apus: the checkup request is malformed, or has over 64 members"))
     }
-  }
-
-  /// False if it is the answer of a call.
-  func judged(_ id: UInt64, _ json: Bytes?) -> Bool {
-    guard let exchange = judging.removeValue(forKey: id) else { return false }
-    exchange.respond(
-      json.map { PageResponse(status: 200, contentType: "application/json", bytes: $0) }
-        ?? PageResponse(
-          error: 400, "apus: the checkup request is malformed, or has over 64 members"))
-    return true
   }
 }
 
@@ -62,7 +46,7 @@ extension ClusterFigures {
   /// Some checks compare each member with each other one.
   private static let membersMax = 64
 
-  /// What `examination.js` sends. Answers of the API stand in it as they were.
+  /// Reads what `examination.js` sends, which includes unchanged responses of the API.
   init?(page: JSONValue) {
     guard let members = page["members"]?.elements, let time = page["time"]?.double,
       let window = page["window"]?.double, members.count <= Self.membersMax

@@ -1,13 +1,14 @@
 import ApusBase
+import ApusClientAPI
 import ApusHTTP
 import StoreActor
 
-/// The status of a call in HTTP and JSON, as grpc-gateway tells it.
+/// The status of a call in HTTP and JSON, as grpc-gateway reports it.
 ///
-/// The bodies hold what its first version wrote (etcd up to 3.5) and what its second writes (since 3.6),
-/// since clients of both are about.
+/// A body has the fields of both its first version (etcd up to 3.5) and its second (since 3.6),
+/// because clients of both are in use.
 enum JSONStatus {
-  /// Of an answer. The second one is the call's own content type.
+  /// The headers of a successful response. The second is the gRPC call's content type.
   static let answerHeaders = [
     HTTPField("Content-Type", "application/json"),
     HTTPField("Grpc-Metadata-Content-Type", "application/grpc"),
@@ -30,10 +31,12 @@ enum JSONStatus {
   /// An error in a stream: its last line.
   static func streamBody(_ status: GRPCStatus) -> Bytes {
     let code = http(status.code)
+    // Go has no text for 499, which is not a standard status.
+    let reason = code == 499 ? "" : HTTP1Encoder.reason(code)
     let body: JSONValue = [
       "error": [
         "grpc_code": .int(status.code.rawValue), "http_code": .int(code),
-        "message": .string(status.message), "http_status": .string(reason(code)),
+        "message": .string(status.message), "http_status": .string(reason),
         "code": .int(status.code.rawValue),
       ]
     ]
@@ -56,21 +59,11 @@ enum JSONStatus {
     case .deadlineExceeded: 504
     }
   }
+}
 
-  /// Go's words for the statuses above.
-  private static func reason(_ code: Int) -> String {
-    switch code {
-    case 400: "Bad Request"
-    case 401: "Unauthorized"
-    case 403: "Forbidden"
-    case 404: "Not Found"
-    case 409: "Conflict"
-    case 429: "Too Many Requests"
-    case 500: "Internal Server Error"
-    case 501: "Not Implemented"
-    case 503: "Service Unavailable"
-    case 504: "Gateway Timeout"
-    default: ""
-    }
+extension HTTPExchange {
+  /// Responds with an error in the gateway's format.
+  func fail(_ code: StatusCode, _ message: String) {
+    respond(JSONStatus.response(GRPCStatus(code, message)))
   }
 }
