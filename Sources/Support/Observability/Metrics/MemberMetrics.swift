@@ -376,7 +376,6 @@ public struct WatchMetrics: Sendable {
   public let streams: Gauge
   public let watchers: Gauge
   public let slowWatchers: Gauge
-  public let throttlesWrites: Gauge
 
   public init(_ registry: MetricsRegistry) {
     func loop(_ name: String, _ help: String) -> Histogram {
@@ -398,8 +397,6 @@ public struct WatchMetrics: Sendable {
     watchers = registry.gauge(p + "watcher_total", "Open watchers.")
     slowWatchers = registry.gauge(
       p + "slow_watcher_total", "Watchers behind the current revision.")
-    throttlesWrites = registry.gauge(
-      "apus_watch_throttles_writes", "Always 0, because watchers do not slow writes down.")
   }
 }
 
