@@ -2,13 +2,13 @@ import ApusActors
 import ApusBase
 import ApusCompatibility
 import ApusHTTP
-import ApusObservability
 import ApusTestSupport
 import Glibc
 import RaftActor
 import Synchronization
 import Testing
 
+@testable import ApusObservability
 @testable import ApusPeerTransport
 
 /// A transport, its loop (if it has one of its own) and everything it has said.

@@ -3,9 +3,8 @@ import ApusCompatibility
 
 /// The metrics of one member, under etcd's names, types and buckets.
 ///
-/// Only what a part of the member feeds stands here; each group says who feeds it. Types follow
-/// etcd even where the name says otherwise (gauges that end in `_total`), because exporters
-/// compare them.
+/// Types follow etcd even where the name says otherwise (gauges that end in `_total`), because
+/// exporters compare them.
 public struct MemberMetrics: Sendable {
   public let registry: MetricsRegistry
   public let server: ServerMetrics
@@ -81,116 +80,85 @@ public struct MemberMetrics: Sendable {
 
   /// The body of `GET /metrics`, as `text/plain; version=0.0.4; charset=utf-8`.
   public func render() -> [UInt8] { registry.render() }
-
-  /// 1 ms to 8 s: what etcd uses for disk and request times.
-  static let timeBounds = Histogram.exponential(0.001, 2, 14)
 }
 
 /// Fed by the Raft node, the client server and the apply loop; the quota by the configuration.
-public struct ServerMetrics: Sendable {
-  public let hasLeader: Gauge
-  public let term: Gauge
-  public let isLeader: Gauge
-  public let isLearner: Gauge
-  public let leaderChangesSeen: Counter
-  public let learnerPromoteSuccesses: Counter
+public struct ServerMetrics: MetricGroup {
+  public let hasLeader = registry.gauge(
+    "etcd_server_has_leader", "1 if this member knows a leader, else 0.")
+  public let term = registry.gauge("apus_raft_term", "The Raft term of this member.")
+  public let isLeader = registry.gauge(
+    "etcd_server_is_leader", "1 if this member is the leader, else 0.")
+  public let isLearner = registry.gauge(
+    "etcd_server_is_learner", "1 if this member is a learner, else 0.")
+  public let leaderChangesSeen = registry.counter(
+    "etcd_server_leader_changes_seen_total", "The number of leader changes seen.")
+  public let learnerPromoteSuccesses = registry.counter(
+    "etcd_server_learner_promote_successes",
+    "Successful learner promotions while this member was leader.")
   /// Label: the error's text.
-  public let learnerPromoteFailures: Labelled<Counter>
-  public let heartbeatSendFailures: Counter
-  public let snapshotApplyInProgress: Gauge
-  public let proposalsCommitted: Gauge
-  public let proposalsApplied: Gauge
-  public let proposalsPending: Gauge
-  public let proposalsFailed: Counter
+  public let learnerPromoteFailures = registry.counters(
+    "etcd_server_learner_promote_failures",
+    "Failed learner promotions while this member was leader.", labels: ["Reason"])
+  public let heartbeatSendFailures = registry.counter(
+    "etcd_server_heartbeat_send_failures_total", "Heartbeats the leader sent too late.")
+  public let snapshotApplyInProgress = registry.gauge(
+    "etcd_server_snapshot_apply_in_progress_total",
+    "1 while a received snapshot is being installed.")
+  public let proposalsCommitted = registry.gauge(
+    "etcd_server_proposals_committed_total", "Index of the last committed Raft entry.")
+  public let proposalsApplied = registry.gauge(
+    "etcd_server_proposals_applied_total", "Index of the last applied Raft entry.")
+  public let proposalsPending = registry.gauge(
+    "etcd_server_proposals_pending", "Proposals waiting for commit.")
+  public let proposalsFailed = registry.counter(
+    "etcd_server_proposals_failed_total", "Proposals that were rejected or timed out.")
   /// Labels: type (`Put`, `Txn`, ...), success (`true`, `false`).
-  public let requestDuration: Labelled<Histogram>
+  public let requestDuration = registry.histograms(
+    "etcd_server_request_duration_seconds", "Latency of requests that go through Raft.",
+    labels: ["type", "success"], bounds: timeBounds)
   /// Labels: version (`v3`), op (`Put`, ...), success.
-  public let applyDuration: Labelled<Histogram>
-  /// Label: success.
-  public let rangeDuration: Labelled<Histogram>
-  public let slowApplies: Counter
-  public let slowReadIndexes: Counter
-  public let readIndexesFailed: Counter
-  public let quotaBackendBytes: Gauge
+  public let applyDuration = registry.histograms(
+    "etcd_server_apply_duration_seconds", "Latency of applying one Raft entry.",
+    labels: ["version", "op", "success"], bounds: Histogram.exponential(0.0001, 2, 20))
+  public let rangeDuration = registry.histograms(
+    "etcd_server_range_duration_seconds", "Latency of range requests in the store.",
+    labels: ["success"], bounds: Histogram.exponential(0.0001, 2, 20))
+  public let slowApplies = registry.counter(
+    "etcd_server_slow_apply_total", "Applies slower than --warning-apply-duration.")
+  public let slowReadIndexes = registry.counter(
+    "etcd_server_slow_read_indexes_total", "Read index responses that arrived late.")
+  public let readIndexesFailed = registry.counter(
+    "etcd_server_read_indexes_failed_total", "Read index requests that failed.")
+  public let quotaBackendBytes = registry.gauge(
+    "etcd_server_quota_backend_bytes", "Space quota of the database in bytes.")
   /// Labels: type (`unary`, `stream`), client_api_version (`unknown` if not sent).
-  public let clientRequests: Labelled<Counter>
-  /// Labels: server_id, alarm_type. 1 per raised alarm.
-  public let alarms: Labelled<Gauge>
-  public let authRevision: Gauge
-
-  public init(_ registry: MetricsRegistry) {
-    let p = "etcd_server_"
-    hasLeader = registry.gauge(p + "has_leader", "1 if this member knows a leader, else 0.")
-    term = registry.gauge("apus_raft_term", "The Raft term of this member.")
-    isLeader = registry.gauge(p + "is_leader", "1 if this member is the leader, else 0.")
-    isLearner = registry.gauge(p + "is_learner", "1 if this member is a learner, else 0.")
-    leaderChangesSeen = registry.counter(
-      p + "leader_changes_seen_total", "The number of leader changes seen.")
-    learnerPromoteSuccesses = registry.counter(
-      p + "learner_promote_successes", "Successful learner promotions while this member was leader."
-    )
-    learnerPromoteFailures = registry.counters(
-      p + "learner_promote_failures", "Failed learner promotions while this member was leader.",
-      labels: ["Reason"])
-    heartbeatSendFailures = registry.counter(
-      p + "heartbeat_send_failures_total", "Heartbeats the leader sent too late.")
-    snapshotApplyInProgress = registry.gauge(
-      p + "snapshot_apply_in_progress_total", "1 while a received snapshot is being installed.")
-    proposalsCommitted = registry.gauge(
-      p + "proposals_committed_total", "Index of the last committed Raft entry.")
-    proposalsApplied = registry.gauge(
-      p + "proposals_applied_total", "Index of the last applied Raft entry.")
-    proposalsPending = registry.gauge(p + "proposals_pending", "Proposals waiting for commit.")
-    proposalsFailed = registry.counter(
-      p + "proposals_failed_total", "Proposals that were rejected or timed out.")
-    requestDuration = registry.histograms(
-      p + "request_duration_seconds", "Latency of requests that go through Raft.",
-      labels: ["type", "success"], bounds: MemberMetrics.timeBounds)
-    applyDuration = registry.histograms(
-      p + "apply_duration_seconds", "Latency of applying one Raft entry.",
-      labels: ["version", "op", "success"], bounds: Histogram.exponential(0.0001, 2, 20))
-    rangeDuration = registry.histograms(
-      p + "range_duration_seconds", "Latency of range requests in the store.", labels: ["success"],
-      bounds: Histogram.exponential(0.0001, 2, 20))
-    slowApplies = registry.counter(
-      p + "slow_apply_total", "Applies slower than --warning-apply-duration.")
-    slowReadIndexes = registry.counter(
-      p + "slow_read_indexes_total", "Read index responses that arrived late.")
-    readIndexesFailed = registry.counter(
-      p + "read_indexes_failed_total", "Read index requests that failed.")
-    quotaBackendBytes = registry.gauge(
-      p + "quota_backend_bytes", "Space quota of the database in bytes.")
-    clientRequests = registry.counters(
-      p + "client_requests_total", "Client requests by client version.",
-      labels: ["type", "client_api_version"])
-    authRevision = registry.gauge(
-      "etcd_debugging_auth_revision", "Revision of the auth store (users and roles).")
-    alarms = registry.gauges(
-      "etcd_debugging_server_alarms", "1 for each active alarm.",
-      labels: ["server_id", "alarm_type"])
-  }
+  public let clientRequests = registry.counters(
+    "etcd_server_client_requests_total", "Client requests by client version.",
+    labels: ["type", "client_api_version"])
+  public let alarms = registry.gauges(
+    "etcd_debugging_server_alarms", "1 for each active alarm.", labels: ["server_id", "alarm_type"])
+  public let authRevision = registry.gauge(
+    "etcd_debugging_auth_revision", "Revision of the auth store (users and roles).")
 }
 
-/// What a member is and runs, as labels. Fed at assembly and when the cluster's version changes.
-public struct InfoMetrics: Sendable {
-  private let version: Labelled<Gauge>
-  private let clusterVersion: Labelled<Gauge>
-  private let identity: Labelled<Gauge>
-  private let features: Labelled<Gauge>
-  private let toolchain: Labelled<Gauge>
+/// The member's ID and versions, as labels. Fed at assembly and when the cluster's version changes.
+public struct InfoMetrics: MetricGroup {
+  private let version = registry.gauges(
+    "etcd_server_version", "etcd API version of this member, as a label.",
+    labels: ["server_version"])
+  private let clusterVersion = registry.gauges(
+    "etcd_cluster_version", "1 for the current cluster version.", labels: ["cluster_version"])
+  private let identity = registry.gauges(
+    "etcd_server_id", "ID of this member, as a label.", labels: ["server_id"])
+  private let features = registry.gauges(
+    "etcd_server_feature_enabled", "1 if the feature gate is enabled, else 0.",
+    labels: ["name", "stage"])
+  private let toolchain = registry.gauges(
+    "etcd_server_go_version", "Toolchain that built the program, as a label.",
+    labels: ["server_go_version"])
 
-  public init(_ registry: MetricsRegistry) {
-    let p = "etcd_server_"
-    version = registry.gauges(
-      p + "version", "etcd API version of this member, as a label.", labels: ["server_version"])
-    clusterVersion = registry.gauges(
-      "etcd_cluster_version", "1 for the current cluster version.", labels: ["cluster_version"])
-    identity = registry.gauges(p + "id", "ID of this member, as a label.", labels: ["server_id"])
-    features = registry.gauges(
-      p + "feature_enabled", "1 if the feature gate is enabled, else 0.", labels: ["name", "stage"])
-    toolchain = registry.gauges(
-      p + "go_version", "Toolchain that built the program, as a label.",
-      labels: ["server_go_version"])
+  init() {
     toolchain.series(ProductVersion.toolchain).set(1)
     version.series(Release.own.description).set(1)
   }
@@ -210,23 +178,17 @@ public struct InfoMetrics: Sendable {
 }
 
 /// Fed by the health endpoints.
-public struct HealthMetrics: Sendable {
-  public let success: Counter
-  public let failures: Counter
-  /// Labels: type (`livez`, `readyz`), name. The last result.
-  public let lastResult: Labelled<Gauge>
+public struct HealthMetrics: MetricGroup {
+  public let success = registry.counter(
+    "etcd_server_health_success", "Successful checks of /health.")
+  public let failures = registry.counter("etcd_server_health_failures", "Failed checks of /health.")
+  /// Labels: type (`livez`, `readyz`), name.
+  public let lastResult = registry.gauges(
+    "etcd_server_healthcheck", "The last result of each health check.", labels: ["type", "name"])
   /// Labels: type, name, status (`success`, `error`).
-  public let results: Labelled<Counter>
-
-  public init(_ registry: MetricsRegistry) {
-    let p = "etcd_server_"
-    success = registry.counter(p + "health_success", "Successful checks of /health.")
-    failures = registry.counter(p + "health_failures", "Failed checks of /health.")
-    lastResult = registry.gauges(
-      p + "healthcheck", "The last result of each health check.", labels: ["type", "name"])
-    results = registry.counters(
-      p + "healthchecks_total", "Results of health checks.", labels: ["type", "name", "status"])
-  }
+  public let results = registry.counters(
+    "etcd_server_healthchecks_total", "Results of health checks.",
+    labels: ["type", "name", "status"])
 
   /// Notes one result of a check of `/livez` or `/readyz`.
   public func record(type: String, name: String, success: Bool) {
@@ -236,270 +198,186 @@ public struct HealthMetrics: Sendable {
 }
 
 /// Fed by the log writer, the backend writer and the snapshot receiver.
-public struct DiskMetrics: Sendable {
-  public let walFsync: Histogram
-  public let walWrite: Histogram
-  public let walWriteBytes: Gauge
-  public let backendCommit: Histogram
-  public let backendDefrag: Histogram
-  public let backendSnapshot: Histogram
-  public let defragInflight: Gauge
-  /// A store file received from the leader: its fsync.
-  public let snapDBFsync: Histogram
-  /// The same, from the first byte to the file in place.
-  public let snapDBSaveTotal: Histogram
-  /// A point up to which the log may go: its mark in the log made durable.
-  public let snapFsync: Histogram
-  /// The same with its encoding, and with both.
-  public let snapMarshalling: Histogram
-  public let snapSaveTotal: Histogram
-  /// The write of a commit, which is all that it consists of here.
-  public let commitWrite: Histogram
+public struct DiskMetrics: MetricGroup {
+  public let walFsync = registry.histogram(
+    "etcd_disk_wal_fsync_duration_seconds", "Latency of WAL fsync calls.", bounds: timeBounds)
+  public let walWrite = registry.histogram(
+    "etcd_disk_wal_write_duration_seconds", "Latency of WAL write calls.", bounds: timeBounds)
+  public let walWriteBytes = registry.gauge(
+    "etcd_disk_wal_write_bytes_total", "Bytes appended to the WAL.")
+  public let backendCommit = registry.histogram(
+    "etcd_disk_backend_commit_duration_seconds", "Latency of database commits.", bounds: timeBounds)
+  public let backendDefrag = registry.histogram(
+    "etcd_disk_backend_defrag_duration_seconds", "Duration of defragmentations.",
+    bounds: Histogram.exponential(0.1, 2, 13))
+  public let backendSnapshot = registry.histogram(
+    "etcd_disk_backend_snapshot_duration_seconds", "Duration of snapshot downloads by clients.",
+    bounds: Histogram.exponential(0.01, 2, 17))
+  public let defragInflight = registry.gauge(
+    "etcd_disk_defrag_inflight", "1 while a defragmentation runs.")
+  public let snapDBFsync = registry.histogram(
+    "etcd_snap_db_fsync_duration_seconds", "Latency of fsync of a received database snapshot.",
+    bounds: timeBounds)
+  public let snapDBSaveTotal = registry.histogram(
+    "etcd_snap_db_save_total_duration_seconds", "Time to receive and save a database snapshot.",
+    bounds: Histogram.exponential(0.1, 2, 10))
+  public let snapFsync = registry.histogram(
+    "etcd_snap_fsync_duration_seconds", "Latency of fsync of a snapshot record in the WAL.",
+    bounds: timeBounds)
+  public let snapMarshalling = registry.histogram(
+    "etcd_debugging_snap_save_marshalling_duration_seconds", "Time to encode a snapshot record.",
+    bounds: timeBounds)
+  public let snapSaveTotal = registry.histogram(
+    "etcd_debugging_snap_save_total_duration_seconds", "Time to encode and save a snapshot record.",
+    bounds: timeBounds)
+  public let commitWrite = registry.histogram(
+    "etcd_debugging_disk_backend_commit_write_duration_seconds", "Time to write a database commit.",
+    bounds: timeBounds)
 
-  public init(_ registry: MetricsRegistry) {
-    let p = "etcd_disk_"
-    let times = MemberMetrics.timeBounds
-    walFsync = registry.histogram(
-      p + "wal_fsync_duration_seconds", "Latency of WAL fsync calls.", bounds: times)
-    walWrite = registry.histogram(
-      p + "wal_write_duration_seconds", "Latency of WAL write calls.", bounds: times)
-    walWriteBytes = registry.gauge(p + "wal_write_bytes_total", "Bytes appended to the WAL.")
-    backendCommit = registry.histogram(
-      p + "backend_commit_duration_seconds", "Latency of database commits.", bounds: times)
-    backendDefrag = registry.histogram(
-      p + "backend_defrag_duration_seconds", "Duration of defragmentations.",
-      bounds: Histogram.exponential(0.1, 2, 13))
-    backendSnapshot = registry.histogram(
-      p + "backend_snapshot_duration_seconds", "Duration of snapshot downloads by clients.",
-      bounds: Histogram.exponential(0.01, 2, 17))
-    defragInflight = registry.gauge(p + "defrag_inflight", "1 while a defragmentation runs.")
-    snapDBFsync = registry.histogram(
-      "etcd_snap_db_fsync_duration_seconds", "Latency of fsync of a received database snapshot.",
-      bounds: times)
-    snapDBSaveTotal = registry.histogram(
-      "etcd_snap_db_save_total_duration_seconds", "Time to receive and save a database snapshot.",
-      bounds: Histogram.exponential(0.1, 2, 10))
-    snapFsync = registry.histogram(
-      "etcd_snap_fsync_duration_seconds", "Latency of fsync of a snapshot record in the WAL.",
-      bounds: times)
-    let d = "etcd_debugging_"
-    snapMarshalling = registry.histogram(
-      d + "snap_save_marshalling_duration_seconds", "Time to encode a snapshot record.",
-      bounds: times)
-    snapSaveTotal = registry.histogram(
-      d + "snap_save_total_duration_seconds", "Time to encode and save a snapshot record.",
-      bounds: times)
-    commitWrite = registry.histogram(
-      d + "disk_backend_commit_write_duration_seconds", "Time to write a database commit.",
-      bounds: times)
+  init() {
     // etcd's own storage engine has two phases that LMDB does not have.
     for phase in ["rebalance", "spill"] {
-      _ = registry.histogram(
-        d + "disk_backend_commit_\(phase)_duration_seconds",
-        "Always empty, because LMDB has no such commit phase.",
-        bounds: times)
+      _ = Self.registry.histogram(
+        "etcd_debugging_disk_backend_commit_\(phase)_duration_seconds",
+        "Always empty, because LMDB has no such commit phase.", bounds: Self.timeBounds)
     }
   }
 }
 
 /// Fed by the store: apply and range, compaction, hashing, the backend's sizes.
-public struct MVCCMetrics: Sendable {
-  public let dbTotalSize: Gauge
-  public let dbTotalSizeInUse: Gauge
-  public let openReadTransactions: Gauge
-  public let putTotal: Counter
-  public let deleteTotal: Counter
-  public let rangeTotal: Counter
-  public let txnTotal: Counter
-  public let hashDuration: Histogram
-  public let hashRevDuration: Histogram
-  public let keysTotal: Gauge
-  public let currentRevision: Gauge
-  public let compactRevision: Gauge
-  public let totalPutSize: Gauge
-  public let compactionKeys: Counter
-  /// Unix seconds.
-  public let compactionLast: Gauge
-  /// Milliseconds, as are the two below.
-  public let compactionPause: Histogram
-  public let compactionTotal: Histogram
-  public let indexCompactionPause: Histogram
-
-  public init(_ registry: MetricsRegistry) {
-    let p = "etcd_mvcc_"
-    dbTotalSize = registry.gauge(
-      p + "db_total_size_in_bytes", "Size of the database in bytes, including free pages.")
-    dbTotalSizeInUse = registry.gauge(
-      p + "db_total_size_in_use_in_bytes", "Bytes of the database that are in use.")
-    openReadTransactions = registry.gauge(
-      p + "db_open_read_transactions", "Open read transactions of the database.")
-    putTotal = registry.counter(p + "put_total", "Puts applied by this member.")
-    deleteTotal = registry.counter(p + "delete_total", "Deletes applied by this member.")
-    rangeTotal = registry.counter(p + "range_total", "Range requests served by this member.")
-    txnTotal = registry.counter(p + "txn_total", "Transactions applied by this member.")
-    hashDuration = registry.histogram(
-      p + "hash_duration_seconds", "Time to hash the store.",
-      bounds: Histogram.exponential(0.01, 2, 15))
-    hashRevDuration = registry.histogram(
-      p + "hash_rev_duration_seconds", "Time to hash the store at a revision.",
-      bounds: Histogram.exponential(0.01, 2, 15))
-    let d = "etcd_debugging_mvcc_"
-    keysTotal = registry.gauge(d + "keys_total", "Number of keys at the current revision.")
-    currentRevision = registry.gauge(d + "current_revision", "Current revision of the store.")
-    compactRevision = registry.gauge(d + "compact_revision", "The last compacted revision.")
-    totalPutSize = registry.gauge(d + "total_put_size_in_bytes", "Bytes of all puts applied.")
-    compactionKeys = registry.counter(
-      d + "db_compaction_keys_total", "Revisions removed by compaction.")
-    compactionLast = registry.gauge(
-      d + "db_compaction_last", "Unix time of the last compaction.")
-    compactionPause = registry.histogram(
-      d + "db_compaction_pause_duration_milliseconds", "Duration of one compaction batch.",
-      bounds: Histogram.exponential(1, 2, 13))
-    compactionTotal = registry.histogram(
-      d + "db_compaction_total_duration_milliseconds", "Total duration of a compaction.",
-      bounds: Histogram.exponential(100, 2, 14))
-    indexCompactionPause = registry.histogram(
-      d + "index_compaction_pause_duration_milliseconds", "Time to compact the key index.",
-      bounds: Histogram.exponential(0.5, 2, 14))
-  }
+public struct MVCCMetrics: MetricGroup {
+  public let dbTotalSize = registry.gauge(
+    "etcd_mvcc_db_total_size_in_bytes", "Size of the database in bytes, including free pages.")
+  public let dbTotalSizeInUse = registry.gauge(
+    "etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes of the database that are in use.")
+  public let openReadTransactions = registry.gauge(
+    "etcd_mvcc_db_open_read_transactions", "Open read transactions of the database.")
+  public let putTotal = registry.counter("etcd_mvcc_put_total", "Puts applied by this member.")
+  public let deleteTotal = registry.counter(
+    "etcd_mvcc_delete_total", "Deletes applied by this member.")
+  public let rangeTotal = registry.counter(
+    "etcd_mvcc_range_total", "Range requests served by this member.")
+  public let txnTotal = registry.counter(
+    "etcd_mvcc_txn_total", "Transactions applied by this member.")
+  public let hashDuration = registry.histogram(
+    "etcd_mvcc_hash_duration_seconds", "Time to hash the store.",
+    bounds: Histogram.exponential(0.01, 2, 15))
+  public let hashRevDuration = registry.histogram(
+    "etcd_mvcc_hash_rev_duration_seconds", "Time to hash the store at a revision.",
+    bounds: Histogram.exponential(0.01, 2, 15))
+  public let keysTotal = registry.gauge(
+    "etcd_debugging_mvcc_keys_total", "Number of keys at the current revision.")
+  public let currentRevision = registry.gauge(
+    "etcd_debugging_mvcc_current_revision", "Current revision of the store.")
+  public let compactRevision = registry.gauge(
+    "etcd_debugging_mvcc_compact_revision", "The last compacted revision.")
+  public let totalPutSize = registry.gauge(
+    "etcd_debugging_mvcc_total_put_size_in_bytes", "Bytes of all puts applied.")
+  public let compactionKeys = registry.counter(
+    "etcd_debugging_mvcc_db_compaction_keys_total", "Revisions removed by compaction.")
+  public let compactionLast = registry.gauge(
+    "etcd_debugging_mvcc_db_compaction_last", "Unix time of the last compaction.")
+  public let compactionPause = registry.histogram(
+    "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
+    "Duration of one compaction batch.", bounds: Histogram.exponential(1, 2, 13))
+  public let compactionTotal = registry.histogram(
+    "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
+    "Total duration of a compaction.", bounds: Histogram.exponential(100, 2, 14))
+  public let indexCompactionPause = registry.histogram(
+    "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds",
+    "Time to compact the key index.", bounds: Histogram.exponential(0.5, 2, 14))
 }
 
-/// Fed by the watch hub, and by the client server that sends what it makes.
-public struct WatchMetrics: Sendable {
-  /// Time to hand one response to its connection; per event; answers to requests; progress.
-  public let sendStream: Histogram
-  public let sendPerEvent: Histogram
-  public let sendControl: Histogram
-  public let sendProgress: Histogram
-  public let events: Counter
-  public let pendingEvents: Gauge
-  public let streams: Gauge
-  public let watchers: Gauge
-  public let slowWatchers: Gauge
-
-  public init(_ registry: MetricsRegistry) {
-    func loop(_ name: String, _ help: String) -> Histogram {
-      registry.histogram(
-        "etcd_debugging_server_watch_send_loop_\(name)_duration_seconds", help,
-        bounds: MemberMetrics.timeBounds)
-    }
-    sendStream = loop("watch_stream", "Time to send one watch response.")
-    sendPerEvent = registry.histogram(
-      "etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds",
-      "Time to send one event.", bounds: MemberMetrics.timeBounds)
-    sendControl = loop("control_stream", "Time to send the response to a watch request.")
-    sendProgress = loop("progress", "Time to send a progress notification.")
-    let p = "etcd_debugging_mvcc_"
-    events = registry.counter(p + "events_total", "Events sent to watchers.")
-    pendingEvents = registry.gauge(
-      p + "pending_events_total", "Events queued for watchers.")
-    streams = registry.gauge(p + "watch_stream_total", "Open watch streams.")
-    watchers = registry.gauge(p + "watcher_total", "Open watchers.")
-    slowWatchers = registry.gauge(
-      p + "slow_watcher_total", "Watchers behind the current revision.")
-  }
+/// Fed by the watch hub, and by the client server that sends its events.
+public struct WatchMetrics: MetricGroup {
+  public let sendStream = registry.histogram(
+    "etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds",
+    "Time to send one watch response.", bounds: timeBounds)
+  public let sendPerEvent = registry.histogram(
+    "etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds",
+    "Time to send one event.", bounds: timeBounds)
+  public let sendControl = registry.histogram(
+    "etcd_debugging_server_watch_send_loop_control_stream_duration_seconds",
+    "Time to send the response to a watch request.", bounds: timeBounds)
+  public let sendProgress = registry.histogram(
+    "etcd_debugging_server_watch_send_loop_progress_duration_seconds",
+    "Time to send a progress notification.", bounds: timeBounds)
+  public let events = registry.counter(
+    "etcd_debugging_mvcc_events_total", "Events sent to watchers.")
+  public let pendingEvents = registry.gauge(
+    "etcd_debugging_mvcc_pending_events_total", "Events queued for watchers.")
+  public let streams = registry.gauge(
+    "etcd_debugging_mvcc_watch_stream_total", "Open watch streams.")
+  public let watchers = registry.gauge("etcd_debugging_mvcc_watcher_total", "Open watchers.")
+  public let slowWatchers = registry.gauge(
+    "etcd_debugging_mvcc_slow_watcher_total", "Watchers behind the current revision.")
 }
 
 /// Fed by the lessor.
-public struct LeaseMetrics: Sendable {
-  public let granted: Counter
-  public let renewed: Counter
-  public let revoked: Counter
-  public let expired: Counter
-  /// Granted times to live, seconds.
-  public let ttl: Histogram
-
-  public init(_ registry: MetricsRegistry) {
-    let p = "etcd_debugging_lease_"
-    granted = registry.counter(p + "granted_total", "Leases granted.")
-    renewed = registry.counter(p + "renewed_total", "Leases renewed by this member as leader.")
-    revoked = registry.counter(p + "revoked_total", "Leases revoked.")
-    expired = registry.counter(
-      "etcd_debugging_server_lease_expired_total", "Leases that expired.")
-    ttl = registry.histogram(
-      p + "ttl_total", "TTLs of granted leases in seconds.",
-      bounds: Histogram.exponential(1, 2, 24))
-  }
+public struct LeaseMetrics: MetricGroup {
+  public let granted = registry.counter("etcd_debugging_lease_granted_total", "Leases granted.")
+  public let renewed = registry.counter(
+    "etcd_debugging_lease_renewed_total", "Leases renewed by this member as leader.")
+  public let revoked = registry.counter("etcd_debugging_lease_revoked_total", "Leases revoked.")
+  public let expired = registry.counter(
+    "etcd_debugging_server_lease_expired_total", "Leases that expired.")
+  public let ttl = registry.histogram(
+    "etcd_debugging_lease_ttl_total", "TTLs of granted leases in seconds.",
+    bounds: Histogram.exponential(1, 2, 24))
 }
 
 /// Fed by the peer transport, the snapshot streams and the client server. Label values are
-/// member ids in hex without padding. Peers shall be given their series at the start, so that rates
-/// have a zero to begin from: see ``addPeer(local:remote:)``.
-public struct NetworkMetrics: Sendable {
-  public let clientReceivedBytes: Counter
-  public let clientSentBytes: Counter
+/// member IDs in hex without padding.
+public struct NetworkMetrics: MetricGroup {
+  public let clientReceivedBytes = registry.counter(
+    "etcd_network_client_grpc_received_bytes_total", "Protobuf bytes of requests from clients.")
+  public let clientSentBytes = registry.counter(
+    "etcd_network_client_grpc_sent_bytes_total", "Protobuf bytes of responses to clients.")
   /// Labels: Type (`receive`, `send`), API (`watch`, `lease-keepalive`).
-  public let serverStreamFailures: Labelled<Counter>
-  /// Labels: Local, Remote.
-  public let activePeers: Labelled<Gauge>
-  public let disconnectedPeers: Labelled<Counter>
-  public let knownPeers: Labelled<Gauge>
-  /// Label: From.
-  public let peerReceivedBytes: Labelled<Counter>
-  public let peerReceivedFailures: Labelled<Counter>
-  public let snapshotReceiveSuccess: Labelled<Counter>
-  public let snapshotReceiveFailures: Labelled<Counter>
-  public let snapshotReceiveInflights: Labelled<Gauge>
-  public let snapshotReceiveDuration: Labelled<Histogram>
-  /// Label: To.
-  public let peerSentBytes: Labelled<Counter>
-  public let peerSentFailures: Labelled<Counter>
-  public let peerRoundTripTime: Labelled<Histogram>
-  public let snapshotSendSuccess: Labelled<Counter>
-  public let snapshotSendFailures: Labelled<Counter>
-  public let snapshotSendInflights: Labelled<Gauge>
-  public let snapshotSendDuration: Labelled<Histogram>
+  public let serverStreamFailures = registry.counters(
+    "etcd_network_server_stream_failures_total", "Client streams that failed.",
+    labels: ["Type", "API"])
+  public let activePeers = registry.gauges(
+    "etcd_network_active_peers", "1 while the peer is connected.", labels: ["Local", "Remote"])
+  public let disconnectedPeers = registry.counters(
+    "etcd_network_disconnected_peers_total", "Disconnections from peers.",
+    labels: ["Local", "Remote"])
+  public let knownPeers = registry.gauges(
+    "etcd_network_known_peers", "1 for each peer that is a member of the cluster.",
+    labels: ["Local", "Remote"])
+  public let peerReceivedBytes = registry.counters(
+    "etcd_network_peer_received_bytes_total", "Bytes received from peers.", labels: ["From"])
+  public let peerReceivedFailures = registry.counters(
+    "etcd_network_peer_received_failures_total", "Messages from peers that were dropped.",
+    labels: ["From"])
+  public let snapshotReceiveSuccess = registry.counters(
+    "etcd_network_snapshot_receive_success", "Snapshots received.", labels: ["From"])
+  public let snapshotReceiveFailures = registry.counters(
+    "etcd_network_snapshot_receive_failures", "Failures to receive a snapshot.", labels: ["From"])
+  public let snapshotReceiveInflights = registry.gauges(
+    "etcd_network_snapshot_receive_inflights_total", "Snapshots being received.", labels: ["From"])
+  public let snapshotReceiveDuration = registry.histograms(
+    "etcd_network_snapshot_receive_total_duration_seconds", "Time to receive a snapshot.",
+    labels: ["From"], bounds: Histogram.exponential(0.1, 2, 10))
+  public let peerSentBytes = registry.counters(
+    "etcd_network_peer_sent_bytes_total", "Bytes sent to peers.", labels: ["To"])
+  public let peerSentFailures = registry.counters(
+    "etcd_network_peer_sent_failures_total", "Messages to peers that were dropped.", labels: ["To"])
+  public let peerRoundTripTime = registry.histograms(
+    "etcd_network_peer_round_trip_time_seconds", "Round trip time between peers.", labels: ["To"],
+    bounds: Histogram.exponential(0.0001, 2, 16))
+  public let snapshotSendSuccess = registry.counters(
+    "etcd_network_snapshot_send_success", "Snapshots sent.", labels: ["To"])
+  public let snapshotSendFailures = registry.counters(
+    "etcd_network_snapshot_send_failures", "Failures to send a snapshot.", labels: ["To"])
+  public let snapshotSendInflights = registry.gauges(
+    "etcd_network_snapshot_send_inflights_total", "Snapshots being sent.", labels: ["To"])
+  public let snapshotSendDuration = registry.histograms(
+    "etcd_network_snapshot_send_total_duration_seconds", "Time to send a snapshot.", labels: ["To"],
+    bounds: Histogram.exponential(0.1, 2, 10))
 
-  public init(_ registry: MetricsRegistry) {
-    let p = "etcd_network_"
-    let both = ["Local", "Remote"]
-    let transfer = Histogram.exponential(0.1, 2, 10)
-    clientReceivedBytes = registry.counter(
-      p + "client_grpc_received_bytes_total", "Protobuf bytes of requests from clients.")
-    clientSentBytes = registry.counter(
-      p + "client_grpc_sent_bytes_total", "Protobuf bytes of responses to clients.")
-    serverStreamFailures = registry.counters(
-      p + "server_stream_failures_total", "Client streams that failed.", labels: ["Type", "API"])
-    activePeers = registry.gauges(
-      p + "active_peers", "1 while the peer is connected.", labels: both)
-    disconnectedPeers = registry.counters(
-      p + "disconnected_peers_total", "Disconnections from peers.", labels: both)
-    knownPeers = registry.gauges(
-      p + "known_peers", "1 for each peer that is a member of the cluster.", labels: both)
-    peerReceivedBytes = registry.counters(
-      p + "peer_received_bytes_total", "Bytes received from peers.", labels: ["From"])
-    peerReceivedFailures = registry.counters(
-      p + "peer_received_failures_total", "Messages from peers that were dropped.",
-      labels: ["From"])
-    snapshotReceiveSuccess = registry.counters(
-      p + "snapshot_receive_success", "Snapshots received.", labels: ["From"])
-    snapshotReceiveFailures = registry.counters(
-      p + "snapshot_receive_failures", "Failures to receive a snapshot.", labels: ["From"])
-    snapshotReceiveInflights = registry.gauges(
-      p + "snapshot_receive_inflights_total", "Snapshots being received.", labels: ["From"])
-    snapshotReceiveDuration = registry.histograms(
-      p + "snapshot_receive_total_duration_seconds", "Time to receive a snapshot.",
-      labels: ["From"], bounds: transfer)
-    peerSentBytes = registry.counters(
-      p + "peer_sent_bytes_total", "Bytes sent to peers.", labels: ["To"])
-    peerSentFailures = registry.counters(
-      p + "peer_sent_failures_total", "Messages to peers that were dropped.", labels: ["To"])
-    peerRoundTripTime = registry.histograms(
-      p + "peer_round_trip_time_seconds", "Round trip time between peers.", labels: ["To"],
-      bounds: Histogram.exponential(0.0001, 2, 16))
-    snapshotSendSuccess = registry.counters(
-      p + "snapshot_send_success", "Snapshots sent.", labels: ["To"])
-    snapshotSendFailures = registry.counters(
-      p + "snapshot_send_failures", "Failures to send a snapshot.", labels: ["To"])
-    snapshotSendInflights = registry.gauges(
-      p + "snapshot_send_inflights_total", "Snapshots being sent.", labels: ["To"])
-    snapshotSendDuration = registry.histograms(
-      p + "snapshot_send_total_duration_seconds", "Time to send a snapshot.", labels: ["To"],
-      bounds: transfer)
-  }
-
-  /// Creates the series of a peer that every member has, all 0 but `known_peers`. What is there stays:
-  /// a link may be active before the membership that it follows from is told here.
+  /// Creates a peer's series, so that rates start from 0. Existing values are kept, because a
+  /// connection may be active before the membership change is reported here.
   public func addPeer(local: String, remote: String) {
     _ = activePeers.series(local, remote)
     disconnectedPeers.series(local, remote).increment(by: 0)
@@ -533,16 +411,13 @@ public struct NetworkMetrics: Sendable {
 }
 
 /// Fed by the handler of `GET /metrics`.
-public struct HTTPMetrics: Sendable {
-  public let metricsRequestsInFlight: Gauge
-  /// Label: code (`200`, `500`, `503`).
-  public let metricsRequests: Labelled<Counter>
+public struct HTTPMetrics: MetricGroup {
+  public let metricsRequestsInFlight = registry.gauge(
+    "promhttp_metric_handler_requests_in_flight", "Scrapes being served.")
+  public let metricsRequests = registry.counters(
+    "promhttp_metric_handler_requests_total", "Scrapes by HTTP status.", labels: ["code"])
 
-  public init(_ registry: MetricsRegistry) {
-    metricsRequestsInFlight = registry.gauge(
-      "promhttp_metric_handler_requests_in_flight", "Scrapes being served.")
-    metricsRequests = registry.counters(
-      "promhttp_metric_handler_requests_total", "Scrapes by HTTP status.", labels: ["code"])
+  init() {
     for code in ["200", "500", "503"] { metricsRequests.series(code).increment(by: 0) }
   }
 }

@@ -2,29 +2,27 @@ public import ApusBase
 import Synchronization
 
 /// The quotas of prefixes. etcd has no such series.
-public final class QuotaMetrics: Sendable {
+public final class QuotaMetrics: MetricGroup {
   public typealias Reading = (prefix: Bytes, resource: String, used: Int, limit: Int)
 
   private static let labels = ["prefix", "resource"]
 
   private let source = ScrapeSource<Reading>()
   private let showsPrefixes = Atomic(true)
-  private let refusals: Labelled<Counter>
-  private let delays: Labelled<Counter>
+  private let refusals = registry.counters(
+    "apus_prefix_quota_refused_writes_total",
+    "Writes that this member refused because of the quota of a prefix.", labels: labels)
+  private let delays = registry.counters(
+    "apus_prefix_quota_delayed_writes_total",
+    "Writes that waited at this member for the write rate of a prefix.", labels: ["prefix"])
 
-  init(_ registry: MetricsRegistry) {
-    refusals = registry.counters(
-      "apus_prefix_quota_refused_writes_total",
-      "Writes that this member refused because of the quota of a prefix.", labels: Self.labels)
-    delays = registry.counters(
-      "apus_prefix_quota_delayed_writes_total",
-      "Writes that waited at this member for the write rate of a prefix.", labels: ["prefix"])
-    registry.computedGauges(
+  init() {
+    Self.registry.computedGauges(
       "apus_prefix_quota_limit",
       "The quota of a prefix: bytes, keys, leases, or write_rate in bytes per second.",
       labels: Self.labels
     ) { [self] in series { $0.limit } }
-    registry.computedGauges(
+    Self.registry.computedGauges(
       "apus_prefix_quota_used", "The whole cluster's use of the quota of a prefix.",
       labels: Self.labels
     ) { [self] in series { $0.used } }

@@ -2,57 +2,45 @@ import ApusBase
 import Synchronization
 
 /// The program, disks and flags with which a member runs. etcd has no such series.
-public struct SetupMetrics: Sendable {
-  public let unknownInitialMembers: Gauge
-  public let unlistedMembers: Gauge
-  public let outdatedMembers: Gauge
-  public let hasForceFlag: Gauge
-  public let isPermanentLearner: Gauge
-  public let isServingLearner: Gauge
-  public let learnerLag: Gauge
-  public let authToken: Labelled<Gauge>
-  public let isAuthEnabled: Gauge
-  public let settings: Labelled<Gauge>
-  private let directories: Directories
+public struct SetupMetrics: MetricGroup {
+  public let unknownInitialMembers = registry.gauge(
+    "apus_initial_cluster_unknown_members",
+    "Members in --initial-cluster that have never belonged to this member's cluster.")
+  public let unlistedMembers = registry.gauge(
+    "apus_initial_cluster_unlisted_members",
+    "Members that --initial-cluster omits, if this member could found a cluster without them.")
+  public let outdatedMembers = registry.gauge(
+    "apus_initial_cluster_outdated_members",
+    "Members whose peer URLs in this member's --initial-* flags are no longer in use.")
+  public let hasForceFlag = registry.gauge(
+    "apus_force_new_cluster", "1 if this member runs with --force-new-cluster, otherwise 0.")
+  public let isPermanentLearner = registry.gauge(
+    "apus_permanent_learner",
+    "1 if this member is a learner that is not meant to be promoted, otherwise 0.")
+  public let isServingLearner = registry.gauge(
+    "apus_serving_learner",
+    "1 if this member is a learner and runs with --serving-learner, otherwise 0.")
+  public let learnerLag = registry.gauge(
+    "apus_learner_lag_seconds",
+    "A permanent learner has every write that is older than this. 0 on other members.")
+  public let authToken = registry.gauges(
+    "apus_auth_token_info",
+    "Kind of token that this member accepts, and the SHA-256 of its public key, as labels.",
+    labels: ["kind", "key"])
+  public let isAuthEnabled = registry.gauge(
+    "apus_auth_enabled", "1 if authentication is enabled, otherwise 0.")
+  public let settings = registry.gauges(
+    "apus_setting", "The settings that doctor compares: a number, or 1 for on and 0 for off.",
+    labels: ["name"])
+  private let directories = Directories()
 
-  init(_ registry: MetricsRegistry) {
-    registry.gauges("apus_build_info", "Version of Apus, as a label.", labels: ["version"])
+  init() {
+    Self.registry.gauges("apus_build_info", "Version of Apus, as a label.", labels: ["version"])
       .series(ProductVersion.apus).set(1)
-    unknownInitialMembers = registry.gauge(
-      "apus_initial_cluster_unknown_members",
-      "Members in --initial-cluster that have never belonged to this member's cluster.")
-    unlistedMembers = registry.gauge(
-      "apus_initial_cluster_unlisted_members",
-      "Members that --initial-cluster omits, if this member could found a cluster without them.")
-    outdatedMembers = registry.gauge(
-      "apus_initial_cluster_outdated_members",
-      "Members whose peer URLs in this member's --initial-* flags are no longer in use.")
-    hasForceFlag = registry.gauge(
-      "apus_force_new_cluster", "1 if this member runs with --force-new-cluster, otherwise 0.")
-    isPermanentLearner = registry.gauge(
-      "apus_permanent_learner",
-      "1 if this member is a learner that is not meant to be promoted, otherwise 0.")
-    isServingLearner = registry.gauge(
-      "apus_serving_learner",
-      "1 if this member is a learner and runs with --serving-learner, otherwise 0.")
-    learnerLag = registry.gauge(
-      "apus_learner_lag_seconds",
-      "A permanent learner has every write that is older than this. 0 on other members.")
-    authToken = registry.gauges(
-      "apus_auth_token_info",
-      "Kind of token that this member accepts, and the SHA-256 of its public key, as labels.",
-      labels: ["kind", "key"])
-    isAuthEnabled = registry.gauge(
-      "apus_auth_enabled", "1 if authentication is enabled, otherwise 0.")
-    settings = registry.gauges(
-      "apus_setting", "The settings that doctor compares: a number, or 1 for on and 0 for off.",
-      labels: ["name"])
-    let directories = Directories()
-    self.directories = directories
-    registry.computedGauges(
+    Self.registry.computedGauges(
       "apus_disk_free_bytes", "Free space on the file system of the store (data) or the WAL (wal).",
       labels: ["use"]
-    ) {
+    ) { [directories] in
       directories.byLabel.withLock { $0 }
         .compactMapValues { Directory.freeBytes(at: $0).map(Double.init) }
     }

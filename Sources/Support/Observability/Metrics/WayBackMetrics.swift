@@ -1,7 +1,7 @@
 import Synchronization
 
 /// Whether etcd could start on this member's data directory.
-public final class WayBackMetrics: Sendable {
+public final class WayBackMetrics: MetricGroup {
   public struct State: Sendable {
     /// The release that is meant to start on the directory, such as `3.5`.
     let release: String
@@ -18,12 +18,17 @@ public final class WayBackMetrics: Sendable {
 
   private struct Lister { var paths: @Sendable () -> [String] = { [] } }
 
-  public let databaseAge: Gauge
-  public let databaseBytes: Gauge
-  public let replayBytes: Gauge
-  public let exports: Counter
-  public let appends: Counter
-  public let isExportFailing: Gauge
+  public let databaseAge = registry.gauge(
+    "apus_etcd_db_age_seconds", "Age of the oldest change that member/snap/db lacks, or 0.")
+  public let databaseBytes = registry.gauge(
+    "apus_etcd_db_size_bytes", "Size of member/snap/db, or 0.")
+  public let replayBytes = registry.gauge(
+    "apus_etcd_db_replay_bytes", "Upper estimate of the writes that member/snap/db lacks.")
+  public let exports = registry.counter("apus_etcd_db_exports_total", "Rewrites of member/snap/db.")
+  public let appends = registry.counter(
+    "apus_etcd_db_appends_total", "Updates of member/snap/db that only appended to it.")
+  public let isExportFailing = registry.gauge(
+    "apus_etcd_db_export_failing", "1 if the last update of member/snap/db failed, otherwise 0.")
   private let current = Mutex<State?>(nil)
   private let keptFiles = Mutex(Lister())
 
@@ -38,25 +43,15 @@ public final class WayBackMetrics: Sendable {
     set { current.withLock { $0 = newValue } }
   }
 
-  init(_ registry: MetricsRegistry) {
-    databaseAge = registry.gauge(
-      "apus_etcd_db_age_seconds", "Age of the oldest change that member/snap/db lacks, or 0.")
-    databaseBytes = registry.gauge("apus_etcd_db_size_bytes", "Size of member/snap/db, or 0.")
-    exports = registry.counter("apus_etcd_db_exports_total", "Rewrites of member/snap/db.")
-    appends = registry.counter(
-      "apus_etcd_db_appends_total", "Updates of member/snap/db that only appended to it.")
-    replayBytes = registry.gauge(
-      "apus_etcd_db_replay_bytes", "Upper estimate of the writes that member/snap/db lacks.")
-    isExportFailing = registry.gauge(
-      "apus_etcd_db_export_failing", "1 if the last update of member/snap/db failed, otherwise 0.")
-    registry.computedGauges(
+  init() {
+    Self.registry.computedGauges(
       "apus_way_back_open",
       "With --compatible-with, 1 if that release of etcd can start on the data directory.",
       labels: ["release"]
     ) { [weak self] in
       self?.state.map { [[$0.release]: $0.isOpen ? 1 : 0] } ?? [:]
     }
-    registry.computedGauges(
+    Self.registry.computedGauges(
       "apus_kept_files", "1 for each old copy of the data that lies in the data directory.",
       labels: ["path"]
     ) { [weak self] in

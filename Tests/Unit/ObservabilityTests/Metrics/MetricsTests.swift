@@ -77,7 +77,7 @@ private func text(_ registry: MetricsRegistry) -> String {
 
   @Test func exponentialBounds() {
     #expect(Histogram.exponential(0.001, 2, 4) == [0.001, 0.002, 0.004, 0.008])
-    #expect(MemberMetrics.timeBounds.last == 8.192)
+    #expect(DiskMetrics.timeBounds.last == 8.192)
   }
 
   @Test func updatesFromManyThreadsAddUp() async {
