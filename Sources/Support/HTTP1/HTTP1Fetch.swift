@@ -2,20 +2,11 @@ public import ApusHTTP
 
 /// One GET on a connection of its own, whose response is read whole. The caller does the I/O.
 public final class HTTP1Fetch {
-  public typealias Outcome = Result<(head: HTTP1ResponseHead, body: [UInt8]), Failure>
-
-  public enum Failure: Error, Equatable {
-    case unreadable(HTTP1Error)
-    case tooLarge
-  }
-
-  public static let responseBytesMax = 64 << 20
+  public typealias Outcome = HTTP1ResponseReader.Outcome
 
   /// The bytes to write to the connection.
   public private(set) var request: [UInt8] = []
-  private let codec = HTTP1ClientCodec()
-  private var head: HTTP1ResponseHead?
-  private var body: [UInt8] = []
+  private var reader = HTTP1ResponseReader(bodyBytesMax: 64 << 20)
   private var completion: ((Outcome) -> Void)?
 
   /// - Parameter completion: called once, after which the caller closes the connection.
@@ -31,23 +22,11 @@ public final class HTTP1Fetch {
   }
 
   public func receive(_ bytes: UnsafeRawBufferPointer) {
-    do throws(HTTP1Error) { try codec.receive(bytes) { note($0) } } catch {
-      completion.take()?(.failure(.unreadable(error)))
-    }
+    if let outcome = reader.receive(bytes) { completion.take()?(outcome) }
   }
 
   public func receiveEnd() {
-    try? codec.receiveEnd { note($0) }
-    completion.take()?(.failure(.unreadable(.unexpectedEnd)))
-  }
-
-  private func note(_ event: HTTP1ClientEvent) {
-    switch event {
-    case .head(let received): head = received
-    case .body(let part):
-      body.append(contentsOf: part)
-      if body.count > Self.responseBytesMax { completion.take()?(.failure(.tooLarge)) }
-    case .end: if let head { completion.take()?(.success((head, body))) }
-    }
+    let outcome = reader.receiveEnd() ?? .failure(.unreadable(.unexpectedEnd))
+    completion.take()?(outcome)
   }
 }

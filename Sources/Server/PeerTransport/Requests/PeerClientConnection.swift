@@ -16,8 +16,6 @@ struct PeerCall {
 
 /// A connection to a peer's port that carries one request at a time.
 final class PeerClientConnection {
-  /// Largest body of an answer.
-  private static let responseBytesMax = 8 << 20
   /// An unused connection is closed long before a server would do so.
   private static let idleTime: Duration = .seconds(30)
 
@@ -32,14 +30,10 @@ final class PeerClientConnection {
   /// Called when the connection can take another call, and when it has ended.
   private let onChange: (PeerClientConnection) -> Void
   private var phase = Phase.closed
-  private let codec = HTTP1ClientCodec()
+  private var reader = HTTP1ResponseReader(bodyBytesMax: 8 << 20)
   private var call: PeerCall?
   private var deadline: Instant = .zero
   private var idleSince: Instant = .zero
-  private var head: HTTP1ResponseHead?
-  private var body: Bytes = []
-  private var isComplete = false
-  private var isTooLarge = false
   /// The connection could not be made: the URL is at fault, not the request.
   private(set) var didNotConnect = false
 
@@ -89,10 +83,6 @@ final class PeerClientConnection {
 
   private func sendRequest() {
     guard let call, case .open(let connection) = phase else { return }
-    head = nil
-    body = []
-    isComplete = false
-    isTooLarge = false
     var bytes: Bytes = []
     bytes.reserveCapacity(call.body.count + 512)
     let framing: HTTP1Encoder.Body =
@@ -106,58 +96,32 @@ final class PeerClientConnection {
 
   private func receive(_ bytes: UnsafeRawBufferPointer) {
     guard call != nil else { return end(.badResponse("unsolicited bytes")) }
-    do throws(HTTP1Error) {
-      try codec.receive(bytes) { note($0) }
-    } catch {
-      // What follows a complete last answer does not matter.
-      if !isComplete { return end(.badResponse("\(error)")) }
-    }
-    if isTooLarge { return end(.badResponse("body too large")) }
-    if isComplete { finishCall() }
-  }
-
-  private func note(_ event: HTTP1ClientEvent) {
-    switch event {
-    case .head(let head): self.head = head
-    case .body(let bytes):
-      if body.count + bytes.count > Self.responseBytesMax {
-        isTooLarge = true
-      } else {
-        body.append(contentsOf: bytes)
-      }
-    case .end: isComplete = true
-    }
+    if let outcome = reader.receive(bytes) { finishCall(outcome) }
   }
 
   private func didEnd(_ error: StreamError?) {
-    if call != nil, error == nil {
-      try? codec.receiveEnd { note($0) }
-      if isComplete {
-        finishCall()
-        if !isClosed { end(.connection("EOF")) }
-        return
-      }
-    }
-    end(.connection(error?.description ?? "EOF"))
+    if call != nil, error == nil, let outcome = reader.receiveEnd() { finishCall(outcome) }
+    abort(.connection(error?.description ?? "EOF"))
   }
 
-  private func finishCall() {
-    guard let head, let call else { return }
-    self.call = nil
-    idleSince = hub.now
-    let response = PeerResponse(status: head.status, headers: head.headers, body: body)
-    body = []
-    if !head.keepAlive { close() }
-    call.completion(.success(response))
-    onChange(self)
+  private func finishCall(_ outcome: HTTP1ResponseReader.Outcome) {
+    switch outcome {
+    case .failure(.unreadable(let error)): end(.badResponse("\(error)"))
+    case .failure(.tooLarge): end(.badResponse("body too large"))
+    case .success(let (head, body)):
+      let finished = call.take()
+      idleSince = hub.now
+      if !head.keepAlive { close() }
+      finished?.completion(
+        .success(PeerResponse(status: head.status, headers: head.headers, body: body)))
+      onChange(self)
+    }
   }
 
   private func end(_ error: PeerError) {
     close()
-    if let call {
-      self.call = nil
-      call.completion(.failure(error))
-    }
+    let failed = call.take()
+    failed?.completion(.failure(error))
     onChange(self)
   }
 

@@ -28,10 +28,7 @@ final class SnapshotSender {
   private var checksum: UInt32 = 0
   private var connector: Connector?
   private var connection: StreamConnection?
-  private let codec = HTTP1ClientCodec()
-  private var status: Int?
-  private var answer: Bytes = []
-  private var isAnswered = false
+  private var response = HTTP1ResponseReader(bodyBytesMax: 1 << 20)
   private var isEnded = false
   private var sentBytes = 0
   private var progress: (acknowledged: Int, at: Instant)
@@ -134,35 +131,28 @@ final class SnapshotSender {
     }
   }
 
-  // MARK: The answer
+  // MARK: The response
 
   private func receive(_ bytes: UnsafeRawBufferPointer) {
-    do throws(HTTP1Error) {
-      try codec.receive(bytes) { note($0) }
-    } catch {
-      if !isAnswered { return end("\(error)") }
-    }
-    if isAnswered { finish() }
-  }
-
-  private func note(_ event: HTTP1ClientEvent) {
-    switch event {
-    case .head(let head): status = head.status
-    case .body(let bytes): answer.append(contentsOf: bytes.prefix(1024 - min(1024, answer.count)))
-    case .end: isAnswered = true
-    }
+    if let outcome = response.receive(bytes) { finish(outcome) }
   }
 
   private func didEnd(_ error: StreamError?) {
-    if error == nil { try? codec.receiveEnd { note($0) } }
-    if isAnswered { finish() } else { end(error?.description ?? "unexpected EOF") }
+    if error == nil, let outcome = response.receiveEnd() { return finish(outcome) }
+    end(error?.description ?? "unexpected EOF")
   }
 
-  private func finish() {
-    if status == 204 { return end(nil) }
-    if PeerRefusal.saysRemoved(status: status ?? 0, body: answer) { hub.wasRemoved(by: member) }
-    let text = String(decoding: answer, as: UTF8.self).split(separator: "\n").first ?? ""
-    end("unexpected http status \(status ?? 0): \(text)")
+  private func finish(_ outcome: HTTP1ResponseReader.Outcome) {
+    switch outcome {
+    case .failure(.unreadable(let error)): end("\(error)")
+    case .failure(.tooLarge): end("the response is too large")
+    case .success(let (head, _)) where head.status == 204: end(nil)
+    case .success(let (head, body)):
+      let start = Bytes(body.prefix(1024))
+      if PeerRefusal.saysRemoved(status: head.status, body: start) { hub.wasRemoved(by: member) }
+      let text = String(decoding: start, as: UTF8.self).split(separator: "\n").first ?? ""
+      end("unexpected http status \(head.status): \(text)")
+    }
   }
 
   func tick(now: Instant) {

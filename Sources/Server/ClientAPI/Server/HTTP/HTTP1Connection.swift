@@ -43,7 +43,7 @@ final class HTTP1Connection: HTTPResponder {
     self.stream = stream
   }
 
-  /// No request is begun any more: the answer under way is the last.
+  /// Closes the connection after the current response.
   func shutdown() {
     if isBusy { closesAfterAnswer = true } else { finishConnection() }
   }
@@ -113,7 +113,7 @@ final class HTTP1Connection: HTTPResponder {
 
   private func refuse(_ error: HTTP1Error) {
     guard requests.isEmpty, !isOver else { return finishConnection() }
-    let text = error == .headTooLarge ? "431 Request Header Fields Too Large" : "400 Bad Request"
+    let text = "\(error.responseStatus) \(HTTP1Encoder.reason(error.responseStatus))"
     HTTP1Encoder.response(
       status: error.responseStatus,
       headers: [HTTPField("Content-Type", "text/plain; charset=utf-8")], body: Bytes(text.utf8),
@@ -175,7 +175,7 @@ final class HTTP1Connection: HTTPResponder {
           HTTPField("Content-Type", "text/plain; charset=utf-8"),
           HTTPField("Sec-Websocket-Version", "13"), HTTPField("X-Content-Type-Options", "nosniff"),
         ] + connection.commonHeaders(head.headers),
-        body: Bytes((status == 400 ? "Bad Request\n" : "Method Not Allowed\n").utf8),
+        body: Bytes("\(HTTP1Encoder.reason(status))\n".utf8),
         keepAlive: !closesAfterAnswer, to: &output)
       isAnswered = true
     case .accepted(let headers):
@@ -189,7 +189,7 @@ final class HTTP1Connection: HTTPResponder {
     connection.touch()
   }
 
-  /// Sends what there is, then closes.
+  /// Sends the pending output, then closes.
   private func finishConnection() {
     guard !isOver else { return }
     if !output.isEmpty { stream.write(output) }
