@@ -35,6 +35,8 @@ struct EtcdImport {
     let term =
       end == start.index ? start.term : recovered.entries[Int(end - start.index) - 1].term
     overrides.setProgress(consistentIndex: end, term: term)
+    // etcd gets this key in a snapshot from Apus, and does not keep it up to date.
+    overrides.remove(.cluster, BackendKey.etcdSkipsLogins)
     // From 3.6 on, the store's own tables hold the authoritative membership.
     let version = contents.storageVersion.flatMap { Release(String(decoding: $0, as: UTF8.self)) }
     let own = Release.ownVersion
