@@ -117,7 +117,7 @@ public final class Listener: LoopResource, @unchecked Sendable {
     retry?.cancel()
     retry = nil
     uv_poll_stop(poll)
-    if let unlinkPath { unlink(unlinkPath) }
+    if let unlinkPath { try? FileSystem.remove(unlinkPath) }
     Glibc.close(descriptor)
     uv_close(asHandle(poll), listenerClosed)
   }
@@ -242,7 +242,7 @@ public final class Listener: LoopResource, @unchecked Sendable {
     guard probe >= 0 else { return }
     defer { Glibc.close(probe) }
     let connected = address.withSystemAddress { connect(probe, $0, $1) }
-    if connected != 0 && errno == ECONNREFUSED { unlink(path) }
+    if connected != 0 && errno == ECONNREFUSED { try? FileSystem.remove(path) }
   }
 
   private static func openSocket(

@@ -1,4 +1,4 @@
-import ApusBase
+public import ApusBase
 import ApusScheduling
 import CApusLibUV
 import Glibc
@@ -22,21 +22,19 @@ public final class UnlinkedFile: Sendable {
   /// F_SETSIG and F_SETLEASE, which the C library declares only with GNU extensions.
   private static let command: (setSignal: Int32, setLease: Int32) = (10, 1024)
 
-  private let descriptor: Int32
+  public let file: File
 
-  public init(_ descriptor: Int32) { self.descriptor = descriptor }
-
-  deinit { close(descriptor) }
+  public init(_ file: consuming File) { self.file = file }
 
   /// Truncates the file by `bytes`, unless anyone else can still read it.
   ///
   /// - Returns: true when there is nothing more to truncate. Closing the file frees the rest.
   public func shrink(by bytes: Int) -> Bool {
-    guard Self.canProveSoleUse(on: FileSystemKind(of: descriptor)),
-      let status = try? FileStatus(descriptor: descriptor), status.linkCount == 0,
+    guard Self.canProveSoleUse(on: FileSystemKind(of: file.descriptor)),
+      let status = try? file.status(), status.linkCount == 0,
       status.byteCount > bytes, !isOpenElsewhere
     else { return true }
-    return ftruncate(descriptor, status.byteCount - bytes) != 0
+    return (try? file.truncate(to: status.byteCount - bytes)) == nil
   }
 
   /// Truncates the file slice by slice, and blocks the thread meanwhile.
@@ -58,34 +56,31 @@ public final class UnlinkedFile: Sendable {
   /// "Leases"). Any failure counts as a reader, such as `tar` making a backup.
   private var isOpenElsewhere: Bool {
     // Opening the file during the lease signals this process. SIGURG is ignored; SIGIO would kill.
-    guard fcntl(descriptor, Self.command.setSignal, SIGURG) == 0,
-      fcntl(descriptor, Self.command.setLease, F_WRLCK) == 0
+    guard fcntl(file.descriptor, Self.command.setSignal, SIGURG) == 0,
+      fcntl(file.descriptor, Self.command.setLease, F_WRLCK) == 0
     else { return true }
-    return fcntl(descriptor, Self.command.setLease, F_UNLCK) != 0
+    return fcntl(file.descriptor, Self.command.setLease, F_UNLCK) != 0
   }
 
-  /// Like `unlink`, but a large file is freed gradually on a background thread.
+  /// Removes a file, which must exist. A large one is freed gradually on a background thread.
   ///
   /// - Parameter directory: the file's directory. If given, it is synced before the file is
   ///   truncated, so that a crash cannot bring the file back with only part of its content.
-  @discardableResult
-  public static func unlink(_ path: String, syncing directory: String? = nil) -> Int32 {
+  public static func remove(_ path: String, syncing directory: String? = nil)
+    throws(SystemCallError)
+  {
     guard let status = try? FileStatus(path, followingLinks: false), status.byteCount > sliceBytes,
       status.linkCount == 1, canProveSoleUse(on: FileSystemKind(at: path)),
       Directory.freeBytes(at: path) ?? 0 >= roomBytesMin, let thread,
-      case let descriptor = open(path, O_WRONLY | O_CLOEXEC), descriptor >= 0
-    else { return Glibc.unlink(path) }
-    let file = UnlinkedFile(descriptor)
-    guard Glibc.unlink(path) == 0 else { return -1 }
-    do throws(SystemCallError) { if let directory { try DurableDirectory.sync(directory) } } catch {
-      errno = error.errno
-      return -1
-    }
+      let opened = try? File(path, O_WRONLY)
+    else { return try FileSystem.removeExisting(path) }
+    let file = UnlinkedFile(opened)
+    try FileSystem.removeExisting(path)
+    if let directory { try DurableDirectory.sync(directory) }
     waiting.add(1, ordering: .relaxed)
     thread.execute {
       file.shrinkGradually { waiting.load(ordering: .relaxed) <= waitingMax }
       waiting.subtract(1, ordering: .relaxed)
     }
-    return 0
   }
 }

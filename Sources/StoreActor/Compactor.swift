@@ -136,7 +136,8 @@ public protocol CompactorHost: Sendable {
   func compact(_ revision: Int64, _ shortage: StoreSpace?)
 }
 
-/// The actor that has history compacted on schedule. Lives on the STORE thread.
+/// The actor that decides when to compact the history. It runs on the store's thread, and
+/// ``CompactionJob`` in ``KVStore`` does the work.
 public actor Compactor: InboxActor {
   public nonisolated let executor: any ActorExecutor
   public nonisolated let inbox: Inbox<CompactorInput>

@@ -27,6 +27,8 @@ public protocol QuotaHost: Sendable {
 /// The actor that watches this member's share of disk space: raises the NOSPACE alarm once, however
 /// many requests run into the quota, and warns before it comes to that. Under ``SpacePolicy/auto`` it also
 /// clears the alarm, and those of former members, when there is room again.
+///
+/// It runs on the store's thread. ``SpaceKeeper`` measures the space, and ``SpaceGate`` refuses writes.
 public actor QuotaMonitor: InboxActor {
   public nonisolated let executor: any ActorExecutor
   public nonisolated let inbox: Inbox<QuotaInput>

@@ -6,7 +6,7 @@ import SwiftProtobuf
 
 /// The request with which the health monitor tests a member.
 enum HealthProbe {
-  /// A linearizable read that needs no login. Only Apus after 0.6.0 has it.
+  /// A linearizable read that needs no login. etcd lacks it.
   case check
   /// A linearizable read of the key that `etcdctl endpoint health` reads. Its denial proves as much
   /// as its result, because a member catches up first (`Range` in etcd's v3_server.go).

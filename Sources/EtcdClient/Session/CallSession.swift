@@ -1,9 +1,8 @@
 // The client's end of one HTTP/2 connection that carries gRPC calls. Bytes in, bytes out.
 //
-// Both EtcdClient and apus-bench stand on it. The generator shares its machine with the servers
-// that it measures: calls have no objects here, and everything that a turn produces leaves with one
-// write. A library that keeps account of streams, priorities and errors in general took two thirds
-// of its time.
+// EtcdClient and apus-bench both use it. The load generator shares its machine with the servers
+// that it measures, so calls need no objects, and each turn ends in one write. A general HTTP/2
+// library would triple the generator's CPU time.
 
 package import ApusBase
 package import ApusHTTP

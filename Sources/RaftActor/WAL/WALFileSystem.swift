@@ -126,7 +126,7 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
   }
 
   public func size(_ file: Int32) throws(SystemCallError) -> Int {
-    try FileStatus(descriptor: file).byteCount
+    try File(unowned: file).byteCount()
   }
 
   /// Preallocated space counts as a hole until it is written (lseek(2), "Seeking file data and
@@ -176,10 +176,10 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
   }
 
   public func remove(_ path: String) throws(SystemCallError) {
-    let directory = Path.directory(of: path)
-    if UnlinkedFile.unlink(path, syncing: directory) == 0 { return }
-    if errno == EISDIR || errno == EPERM, rmdir(path) == 0 { return }
-    throw SystemCallError("remove", path)
+    do { try UnlinkedFile.remove(path, syncing: Path.directory(of: path)) } catch {
+      guard error.errno == EISDIR || error.errno == EPERM else { throw error }
+      guard rmdir(path) == 0 else { throw SystemCallError("remove", path) }
+    }
   }
 
   public func syncDirectory(_ path: String) throws(SystemCallError) {

@@ -26,7 +26,7 @@ public enum FlagReference {
     - By a key of the same name in the `--config-file`. Socket and TLS settings are nested in
       groups there, as in etcd. The file replaces all other flags and their variables.
 
-    The configuration file can be UTF-8, or UTF-16 or UTF-32 with a byte-order mark, and can be
+    The configuration file can be UTF-8, or UTF-16 with a byte-order mark, and can be
     read from a pipe. [Durations and sizes](units.md) can have units, such as `30d` and `8GiB`.
 
     Unknown keys and variables, and settings beside a configuration file, are logged and ignored.

@@ -1,3 +1,4 @@
+import ApusBase
 public import ApusObservability
 
 #if canImport(Glibc)
@@ -29,8 +30,7 @@ public struct ConfigurationExit: Error, Sendable {
   }
 
   private static func write(_ text: String, to descriptor: Int32) {
-    var text = text
-    _ = text.withUTF8 { LogOutput.write(UnsafeRawBufferPointer($0), to: descriptor) }
+    try? File(unowned: descriptor).write(Bytes(text.utf8))
   }
 }
 

@@ -1,14 +1,13 @@
 public import ApusBase
-import ApusYAML
 import Glibc
 
 extension ProcessEnvironment {
   /// A configuration file's text.
   public static func readFile(_ path: String) throws -> String {
-    let bytes = try readBytes(path)
-    do throws(YAMLError) { return try YAMLText.decode(bytes) } catch {
-      throw ConfigurationError("\(path): line \(error.line): \(error.problem)")
+    guard let text = TextFile.decode(try readBytes(path)) else {
+      throw ConfigurationError("\(path): \(TextFile.wrongEncoding)")
     }
+    return text
   }
 
   public static func readBytes(_ path: String) throws -> Bytes {

@@ -28,7 +28,7 @@ extension DataDirectory {
     try make(layout.snapshots, what: "snapshot directory", isParentSynced: directory.backend != nil)
     // Before the WAL, so that an interrupted first start never leaves a WAL without a store.
     if !directory.isEtcds { try make(layout.store, what: "store directory", isParentSynced: true) }
-    for path in layout.transfers { unlink(path) }
+    for path in layout.transfers { try? FileSystem.remove(path) }
     return directory
   }
 
@@ -123,8 +123,8 @@ extension DataDirectory {
     } catch {
       throw StorageError("cannot access \(what): \(error)")
     }
-    guard access(path, W_OK | X_OK) == 0 else {
-      throw StorageError("cannot write to \(what): \(path): \(SystemText.error(errno))")
+    do { try FileSystem.checkAccess(path, W_OK | X_OK) } catch {
+      throw StorageError("cannot write to \(what): \(path): \(error.reason)")
     }
   }
 }

@@ -128,7 +128,7 @@ public struct EtcdFiles: Sendable {
   /// - Parameter index: of a snapshot that has its file and its record in the WAL.
   public func removeRaftSnapshots(before index: LogIndex) {
     let older = raftSnapshots.filter { $0.index < index }
-    for file in older.dropLast(Self.raftSnapshotsKept - 1) { unlink(file.path) }
+    for file in older.dropLast(Self.raftSnapshotsKept - 1) { try? FileSystem.remove(file.path) }
   }
 
   /// Oldest first.

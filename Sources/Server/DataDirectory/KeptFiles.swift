@@ -68,7 +68,7 @@ public struct KeptFiles: Sendable {
     else { throw StorageError("the disk has too little free space") }
     // A start removes the temporary file.
     let (temporary, target) = (layout.snapshots + "/tmp-kept", try Self.freeName(stem))
-    defer { unlink(temporary) }
+    defer { try? FileSystem.remove(temporary) }
     _ = try SnapshotFile.export(from: try backend.makeReadView(), to: temporary)
     try SnapshotFile.appendHash(to: temporary)
     try DurableDirectory.rename(temporary, to: target)

@@ -15,10 +15,10 @@ struct SymbolTable {
 
   /// Reads the running program, even if an upgrade has replaced its file (proc_pid_exe(5)).
   static func symbolsOfProgram(at addresses: [UInt]) -> [UInt: String] {
-    let descriptor = open("/proc/self/exe", O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { return [:] }
-    defer { close(descriptor) }
-    return withMapping(of: descriptor, count: lseek(descriptor, 0, SEEK_END)) { file in
+    guard let own = try? File("/proc/self/exe", O_RDONLY), let count = try? own.byteCount() else {
+      return [:]
+    }
+    return withMapping(of: own.descriptor, count: count) { file in
       let program = SymbolTable(file: UnsafeRawBufferPointer(file))
       guard let packed = program.section(embeddedSection) else {
         return program.symbols(at: addresses)

@@ -21,7 +21,7 @@ extension Backend {
       return false
     }
     for file in values.files.all.values {
-      try OwnedFile(path: "\(place)/\(file.name)", flags: O_RDONLY).sync()
+      try onDisk(File("\(place)/\(file.name)", O_RDONLY).sync())
     }
     try environment.sync()
     try onDisk(DurableDirectory.sync(place))

@@ -63,6 +63,8 @@ extension BackendError {
       : .ioFailure(file: path, operation: operation, errno: code)
   }
 
+  init(_ error: SystemCallError) { self = .system(error.subject, error.call, error.errno) }
+
   /// Whether the store's files did not yield what was written. Only another read shows if that lasts.
   public var isDamage: Bool {
     switch self {

@@ -14,10 +14,8 @@ final class DiskReserve {
   /// O_TMPFILE, which the C library declares only with GNU extensions.
   private static let unnamedFile = 0o20000000 | O_DIRECTORY
 
-  private var descriptor: Int32?
+  private var file: File?
   private var byteCount = 0
-
-  deinit { release() }
 
   /// Grows the reserve to suit a store of `storeBytes`, unless that would fill the disk.
   func replenish(in directory: String, storeBytes: Int) {
@@ -25,20 +23,19 @@ final class DiskReserve {
     guard wanted > byteCount,
       Directory.freeBytes(at: directory) ?? 0 >= wanted - byteCount + Self.stepBytes
     else { return }
-    let file = descriptor ?? open(directory, Self.unnamedFile | O_WRONLY | O_CLOEXEC, 0o600)
-    guard file >= 0 else { return }
-    descriptor = file
-    if fallocate(file, 0, 0, Int64(wanted)) == 0 {
+    if file == nil { file = try? File(directory, Self.unnamedFile | O_WRONLY) }
+    guard let descriptor = file?.descriptor else { return }
+    if fallocate(descriptor, 0, 0, Int64(wanted)) == 0 {
       byteCount = wanted
     } else {
-      _ = ftruncate(file, off_t(byteCount))
+      try? file?.truncate(to: byteCount)
     }
   }
 
   /// Returns the space to the file system. False if there was none.
   @discardableResult
   func release() -> Bool {
-    if let file = descriptor.take() { close(file) }
+    file = nil
     defer { byteCount = 0 }
     return byteCount > 0
   }

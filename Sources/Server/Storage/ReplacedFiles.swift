@@ -1,4 +1,5 @@
 import ApusActors
+import ApusBase
 
 /// Files whose place another one has taken. Their names are gone; what they take on the disk is given
 /// back bit by bit once the last reader has moved on.
@@ -23,10 +24,9 @@ public struct ReplacedFiles {
   mutating func reclaim(maxBytes: Int) -> Progress {
     if shrinking == nil, !environments.isEmpty {
       guard let position = firstUnread() else { return .waitsForReaders }
-      let file = environments[position].duplicateDescriptor().map { UnlinkedFile($0) }
+      if let file = try? environments[position].file?.duplicate() { shrinking = UnlinkedFile(file) }
       // Closes it, and takes the pages out of this process's memory.
       environments.remove(at: position)
-      shrinking = file
     }
     if let file = shrinking, !file.shrink(by: maxBytes) { return .goesOn }
     shrinking = nil

@@ -103,7 +103,7 @@ final class WatchFeed: StoreJob {
     let isNeeded = hub.compacted(to: revision) { stream in
       now < min(wait.until, (flows[stream]?.idleSince ?? now) + WatchFlow.patience)
     }
-    // Copies cost only memory, so a request does not wait in order to save them.
+    // Do not delay a physical compaction just to avoid copying values.
     let savesCopies = now + Limits.urgentWatcherGrace < wait.until && wouldCopy(at: revision, now)
     reprieve = isNeeded || savesCopies ? wait : nil
   }

@@ -82,7 +82,8 @@ public enum ReceivedStore {
         !names.contains(where: { RaftSnapshotFile.index(inName: $0) == index })
       else { return }
     }
-    if UnlinkedFile.unlink(path) == 0 || errno == ENOENT { unlink(path + membersSuffix) }
+    do { try UnlinkedFile.remove(path) } catch { if error.errno != ENOENT { return } }
+    try? FileSystem.remove(path + membersSuffix)
   }
 
   /// Removes the received files in `directory` that a store with entry `stored` has overtaken, such

@@ -371,8 +371,8 @@ public struct StateMachine<Records: RecordStore> {
     output.configurationChange = change
   }
 
-  /// etcd and Apus up to 0.6.0 log the learners that they refuse, but not their limit, which may have
-  /// changed since. So a joiner that replays the log refuses those that never became members. The
+  /// etcd logs the learners that it refuses, but not its limit, which may have changed since.
+  /// So a joiner that replays the log refuses those that never became members. The
   /// reverse does not hold, because an addition in the same second gets the ID of the refused one.
   private func learnerLimit(for change: ConfChange) -> Int {
     let wasRefused = settings.everAdded?.contains(change.nodeID) == false

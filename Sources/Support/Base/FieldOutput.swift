@@ -26,7 +26,7 @@ public struct FieldOutput {
     }
   }
 
-  /// Lends `use` what `write` writes, which may be at most ``stackBytes``.
+  /// Lets `write` encode at most ``stackBytes`` into a stack buffer, and passes that to `use`.
   @inlinable @inline(__always)
   public static func onStack<Result>(
     _ write: (inout FieldOutput) -> Void, use: (UnsafeRawBufferPointer) -> Result

@@ -54,24 +54,11 @@ public enum GoText {
   public static func decodeScalar(
     _ bytes: [UInt8], at index: Int
   ) -> (Unicode.Scalar?, count: Int) {
-    let first = bytes[index]
-    if first < 0x80 { return (Unicode.Scalar(first), 1) }
-    let count: Int
-    switch first {
-    case 0xc2...0xdf: count = 2
-    case 0xe0...0xef: count = 3
-    case 0xf0...0xf4: count = 4
-    default: return (nil, 1)
-    }
-    guard index + count <= bytes.count else { return (nil, 1) }
-    var value = UInt32(first) & (0x7f >> UInt32(count))
-    for next in bytes[index + 1..<index + count] {
-      guard next & 0xc0 == 0x80 else { return (nil, 1) }
-      value = value << 6 | UInt32(next & 0x3f)
-    }
-    let minimum: UInt32 = count == 2 ? 0x80 : count == 3 ? 0x800 : 0x10000
-    guard value >= minimum, let scalar = Unicode.Scalar(value) else { return (nil, 1) }
-    return (scalar, count)
+    if bytes[index] < 0x80 { return (Unicode.Scalar(bytes[index]), 1) }
+    var (parser, rest) = (UTF8.ForwardParser(), bytes[index...].makeIterator())
+    // Go skips one byte of an invalid sequence.
+    guard case .valid(let encoded) = parser.parseScalar(from: &rest) else { return (nil, 1) }
+    return (UTF8.decode(encoded), encoded.count)
   }
 
   private static func hex2(_ byte: UInt8) -> String { padded(UInt32(byte), 2) }

@@ -2,8 +2,8 @@ internal import Glibc
 
 /// A moment of the monotonic clock: comparable between threads, not between machines.
 ///
-/// `ContinuousClock` reckons in 128 bits, which is felt where every request is timed. Here only what adds or compares
-/// a `Duration` does.
+/// `ContinuousClock` uses 128-bit arithmetic, which is measurably slow where every request is timed.
+/// This type needs it only to add or compare a `Duration`.
 public struct Instant: Comparable, Hashable, Sendable {
   /// Earlier than all others.
   public static let zero = Instant(nanoseconds: 0)

@@ -17,6 +17,8 @@ public struct SystemCallError: Error, Equatable, CustomStringConvertible {
   /// Whether the system has found that there is no such file, and has not merely failed to look.
   public var isAbsence: Bool { errno == ENOENT || errno == ENOTDIR }
 
+  public var reason: String { SystemText.error(errno) }
+
   /// In Go's words, such as `open P: no such file or directory`.
-  public var description: String { "\(call) \(subject): \(SystemText.error(errno))" }
+  public var description: String { "\(call) \(subject): \(reason)" }
 }

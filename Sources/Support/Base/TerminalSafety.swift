@@ -35,3 +35,19 @@ public enum TerminalSafety {
     String(decoding: escaped(RawText.bytes(text)), as: UTF8.self)
   }
 }
+
+extension String {
+  /// One line with Go's escapes for control characters, bidirectional overrides and invalid bytes,
+  /// any of which could rewrite what a terminal shows.
+  public var printable: String {
+    var result = ""
+    for scalar in unicodeScalars {
+      if (" "..."~").contains(scalar) {
+        result.unicodeScalars.append(scalar)
+      } else {
+        result.unicodeScalars += GoText.quote(String(scalar)).unicodeScalars.dropFirst().dropLast()
+      }
+    }
+    return result
+  }
+}

@@ -6,7 +6,8 @@ public struct TextColumns {
 
   /// - Parameter rows: of equally many cells.
   public init(_ rows: [[String]]) {
-    widths = (rows.first ?? []).indices.map { column in rows.reduce(0) { max($0, $1[column].count) }
+    widths = (rows.first ?? []).indices.map { column in
+      rows.reduce(0) { max($0, TerminalText.width($1[column])) }
     }
   }
 
@@ -17,9 +18,9 @@ public struct TextColumns {
 }
 
 extension String {
-  /// Filled up with spaces to `width` characters.
+  /// Filled up with spaces to `width` columns.
   public func padded(to width: Int, _ alignment: TextColumns.Alignment = .left) -> String {
-    let missing = Swift.max(0, width - count)
+    let missing = Swift.max(0, width - TerminalText.width(self))
     let before =
       switch alignment {
       case .left: 0

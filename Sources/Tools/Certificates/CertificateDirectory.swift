@@ -10,26 +10,18 @@ public final class CertificateDirectory {
   public static let defaultAuthorityDays = 3650
 
   private let path: String
-  private let lock: Int32
+  private let lock: FileLock
 
   /// Opens the directory, and waits while another process changes it.
   ///
   /// - Parameter creating: creates the directory if it is missing.
   public init(path: String, creating: Bool = false) throws(TLSError) {
     if creating { try onFiles { try DurableDirectory.make(path) } }
-    let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    guard descriptor >= 0 else {
-      throw errno == ENOENT
-        ? Self.noAuthority(in: path) : TLSError("open \(path): \(SystemText.error(errno))")
-    }
     self.path = path
-    lock = descriptor
-    guard flock(lock, LOCK_EX) == 0 else {
-      throw TLSError("lock \(path): \(SystemText.error(errno))")
+    do { lock = try FileLock.wait(for: File(path, O_RDONLY | O_DIRECTORY)) } catch {
+      throw error.errno == ENOENT ? Self.noAuthority(in: path) : TLSError("\(error)")
     }
   }
-
-  deinit { close(lock) }
 
   public var authorityFolder: String { Path.join(path, "ca") }
 

@@ -115,12 +115,12 @@ public struct Console: Sendable {
   }
 
   private static func writeAll(_ bytes: [UInt8], to descriptor: Int32) {
-    if WholeFile.write(bytes, toDescriptor: descriptor) { return }
-    // A tool ends silently when nobody reads its output any more, but a full disk must be named.
-    let code = errno
-    if code != EPIPE, descriptor == STDOUT_FILENO {
-      let line = "Error: the output is incomplete: \(SystemText.error(code))"
-      writeAll([UInt8](line: line), to: STDERR_FILENO)
+    do { return try File(unowned: descriptor).write(bytes) } catch {
+      // A tool ends silently when nobody reads its output any more, but a full disk must be named.
+      if error.errno != EPIPE, descriptor == STDOUT_FILENO {
+        writeAll(
+          [UInt8](line: "Error: the output is incomplete: \(error.reason)"), to: STDERR_FILENO)
+      }
     }
     exit(1)
   }

@@ -1,3 +1,4 @@
+import ApusBase
 import Dispatch
 import Glibc
 import Synchronization
@@ -44,7 +45,7 @@ import Synchronization
   /// crashes if it cannot (swift-corelibs-libdispatch, src/event/workqueue.c). A member starts no
   /// tasks, so it runs without /proc.
   private static func requireProcFileSystem() {
-    guard access("/proc/\(getpid())/stat", R_OK) != 0 else { return }
+    guard (try? FileSystem.checkAccess("/proc/\(getpid())/stat", R_OK)) == nil else { return }
     Console.standard.printFailure(
       "this program needs /proc; mount it with: mount -t proc proc /proc")
     exit(1)

@@ -32,44 +32,20 @@ extension [UInt8] {
 
 /// Numbers and bytes as etcdctl shows them.
 public enum Shown {
-  public static func hex(_ id: UInt64) -> String { String(id, radix: 16) }
-
   /// `1 key`, `1,200 keys`.
   public static func keys(_ count: Int) -> String {
     count == 1 ? "1 key" : "\(NumberText.grouped(count)) keys"
   }
 
   /// Sixteen digits.
-  public static func lease(_ id: Int64) -> String { padded(UInt64(bitPattern: id), with: "0") }
+  public static func lease(_ id: Int64) -> String { UInt64(bitPattern: id).paddedHex }
 
   /// Sixteen columns, blanks on the left.
-  public static func paddedMember(_ id: UInt64) -> String { padded(id, with: " ") }
-
-  private static func padded(_ id: UInt64, with filler: String) -> String {
-    let digits = hex(id)
-    return String(repeating: filler, count: 16 - digits.count) + digits
-  }
+  public static func paddedMember(_ id: UInt64) -> String { id.hex.padded(to: 16, .right) }
 
   /// `\x66\x6f`.
   public static func escaped(_ bytes: some Sequence<UInt8>) -> [UInt8] {
-    bytes.flatMap { byte -> [UInt8] in
-      let digits = String(byte, radix: 16)
-      return Array("\\x\(digits.count == 1 ? "0" : "")\(digits)".utf8)
-    }
-  }
-
-  /// The text with Go's escapes for control characters, bidirectional overrides and invalid bytes,
-  /// any of which could rewrite what a terminal shows.
-  public static func printable(_ text: String) -> String {
-    var result = ""
-    for scalar in text.unicodeScalars {
-      if (" "..."~").contains(scalar) {
-        result.unicodeScalars.append(scalar)
-      } else {
-        result.unicodeScalars += GoText.quote(String(scalar)).unicodeScalars.dropFirst().dropLast()
-      }
-    }
-    return result
+    bytes.flatMap { "\\x\(NumberText.padded($0, 2, radix: 16))".utf8 }
   }
 
   /// The whole percentage of `size` that is not in use; 0 for an empty database.

@@ -24,7 +24,7 @@ public final class ProgressBar {
   ///   - total: how much there is to do, in any unit; at most so much is shown as done.
   ///   - write: where the line goes; nil if nobody looks.
   public init(_ title: String, total: Int, write: ((String) -> Void)? = ProgressBar.terminal) {
-    self.title = Shown.printable(title)
+    self.title = title.printable
     self.total = max(total, 1)
     self.write = write
     due = start + Self.patience

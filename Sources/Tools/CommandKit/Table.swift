@@ -12,8 +12,8 @@ public struct Table: Sendable, Equatable {
     self.rows = rows
   }
 
-  /// The same table with ``Shown/printable(_:)`` cells.
-  public var printable: Table { Table(header: header, rows: rows.map { $0.map(Shown.printable) }) }
+  /// The same table with printable cells.
+  public var printable: Table { Table(header: header, rows: rows.map { $0.map(\.printable) }) }
 
   /// The characters in each line of ``drawn(with:)``.
   public var width: Int { TextColumns([header] + rows).widths.reduce(1) { $0 + $1 + 3 } }

@@ -5,7 +5,7 @@ public import ApusCommandKit
 public import ApusConfiguration
 import Glibc
 
-/// Has a member's data directory built beside its place, and puts it there in one step.
+/// Builds a member's data directory under a temporary name, and then renames it.
 ///
 /// A crash leaves a directory in which no member starts, and which can be built again.
 public struct DirectoryBuilder {
@@ -66,7 +66,7 @@ public struct DirectoryBuilder {
         try putInPlace()
       } catch {
         try? removeUnfinished()
-        if isNew { rmdir(target.path) }
+        if isNew { Directory.removeIfEmpty(target.path) }
         throw error
       }
     }

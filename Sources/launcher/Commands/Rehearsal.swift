@@ -67,7 +67,7 @@ struct Rehearsal: ParsableArguments {
       try restore(cluster, from: fromBackup)
     } else if !holdsData {
       // A restore that failed must not turn off the backup of a new, empty cluster.
-      unlink(cluster.rehearsalPath)
+      try? FileSystem.remove(cluster.rehearsalPath)
     }
     guard try FileSystem.exists(cluster.rehearsalPath) else { return }
     Files.writeAll(
@@ -78,8 +78,8 @@ struct Rehearsal: ParsableArguments {
   /// All members get the same snapshot, so a backup that is still growing does no harm.
   private func restore(_ cluster: ClusterFile, from url: String) throws {
     let snapshot = cluster.rehearsalPath + ".db"
-    unlink(snapshot)
-    defer { unlink(snapshot) }
+    try? FileSystem.remove(snapshot)
+    defer { try? FileSystem.remove(snapshot) }
     let access = Self.targetFlags.compactMap { flag in
       cluster.members.map { $0.value(of: "backup-" + flag) }.first { !$0.isEmpty }.map {
         "--\(flag)=\($0)"
@@ -90,7 +90,7 @@ struct Rehearsal: ParsableArguments {
       ["backup", "restore", url, "--output=" + snapshot, "--bump-revision=0"] + selection + access)
     // The mark is durable before there is any data from which a member could start.
     try WholeFile.replace(cluster.rehearsalPath, with: Self.unfinishedMark)
-    try WholeFile.replace(cluster.identityPath, with: ClusterIdentity(of: cluster).text)
+    try WholeFile.replace(cluster.identityPath, with: ClusterIdentity(of: cluster).jsonFile)
     for member in cluster.members {
       let flags = cluster.arguments(for: member).filter { argument in
         Self.memberFlags.contains { argument.hasPrefix("--\($0)=") }

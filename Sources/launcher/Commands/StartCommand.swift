@@ -128,13 +128,13 @@ struct ServerOption: ParsableArguments {
 
   func program() throws -> String {
     if let apus {
-      if apus.contains("/") && access(apus, X_OK) != 0 {
+      if apus.contains("/") && !FileSystem.isExecutable(apus) {
         throw failure("--apus \(apus) cannot be run: \(SystemText.error(errno))")
       }
       return apus
     }
     let program = Path.join(Files.programDirectory, "apus")
-    guard access(program, X_OK) == 0 else {
+    guard FileSystem.isExecutable(program) else {
       throw failure(
         "the server program \(program) does not exist; build it with `swift build -c release`, "
           + "or specify one with --apus")
@@ -172,12 +172,12 @@ struct CheckCommand: ParsableCommand {
     let refusals = cluster.members.compactMap { plan in
       let arguments = cluster.arguments(for: plan)
       let environment = MemberEnvironment.entries(
-        from: ProcessEnvironment.entries, arguments: arguments, makesRoom: false)
+        from: ProcessEnvironment.entries, arguments: arguments)
       return MemberInvocation(program: "apus", arguments: arguments, environment: environment)
         .refusal.map { "\(config):\(plan.line): member \(plan.name) would not start: \($0)" }
     }
     guard refusals.isEmpty else {
-      throw failure(refusals.map(LogRecord.printable).joined(separator: "\n"))
+      throw failure(refusals.map(\.printable).joined(separator: "\n"))
     }
     let names = cluster.members.map(\.name).joined(separator: ", ")
     print(

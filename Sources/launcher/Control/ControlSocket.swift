@@ -10,23 +10,21 @@ final class ControlSocket {
   private static let pathBytesMax = 107
 
   let address: StreamAddress
-  private let folder: Int32
+  private let folder: File?
 
   /// - Throws: ``ControlError`` if the folder cannot be opened.
   init(path: String) throws(ControlError) {
     guard path.utf8.count > Self.pathBytesMax else {
       address = .unix(path: path)
-      folder = -1
+      folder = nil
       return
     }
-    folder = open(Path.directory(of: path), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    address = .unix(path: "/proc/self/fd/\(folder)/\(Path.name(of: path))")
-    if folder < 0 {
-      throw ControlError("open \(Path.directory(of: path)): \(SystemText.error(errno))")
+    do {
+      let opened = try File(Path.directory(of: path), O_RDONLY | O_DIRECTORY)
+      address = .unix(path: "/proc/self/fd/\(opened.descriptor)/\(Path.name(of: path))")
+      folder = consume opened
+    } catch {
+      throw ControlError("\(error)")
     }
-  }
-
-  deinit {
-    if folder >= 0 { close(folder) }
   }
 }

@@ -28,7 +28,7 @@ struct DemoCommand: ParsableCommand {
   func run() throws {
     let own = try FileSystem.linkTarget("/proc/self/exe") ?? ""
     let programs = Path.directory(of: own)
-    for name in ["apus", "apusctl"] where access(Path.join(programs, name), X_OK) != 0 {
+    for name in ["apus", "apusctl"] where !FileSystem.isExecutable(Path.join(programs, name)) {
       throw failure("\(name) was not found in the launcher's directory, \(programs)")
     }
     let loop: EventLoop

@@ -42,7 +42,7 @@ struct EditedFile {
 
   private static func refusal(_ lines: [String]) -> ControlError {
     ControlError(
-      (["no member was restarted; correct the file first:"] + lines.map(LogRecord.printable))
+      (["no member was restarted; correct the file first:"] + lines.map(\.printable))
         .joined(separator: "\n"))
   }
 
@@ -52,8 +52,7 @@ struct EditedFile {
     let members = supervisor.members.map { $0.plan } + unadded
     var problems = ClusterIdentity(
       token: running.token,
-      members: members.map { .init(name: $0.name, peerURL: $0.peerURL.description) },
-      makesRoom: supervisor.makesRoom
+      members: members.map { .init(name: $0.name, peerURL: $0.peerURL.description) }
     ).differences(from: file)
     if file.dataDirectory != running.dataDirectory {
       problems.append(

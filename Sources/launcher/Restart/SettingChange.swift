@@ -39,7 +39,7 @@ struct SettingChange: Equatable, CustomStringConvertible {
   }
 
   var description: String {
-    "\(LogRecord.printable(name)) changes from \(shown(old)) to \(shown(new))"
+    "\(name.printable) changes from \(shown(old)) to \(shown(new))"
   }
 
   private func shown(_ value: String?) -> String {

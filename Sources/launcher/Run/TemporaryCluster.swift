@@ -60,7 +60,7 @@ struct TemporaryCluster {
     let path = Path.join(folder, "cluster.conf")
     try WholeFile.replace(path, with: lines.joined(separator: "\n") + "\n", syncs: false)
     // The packages install this program as `apus-launcher`. Without links, only that name works.
-    symlink(Files.program, Path.join(folder, "launcher"))
+    try? FileSystem.makeSymbolicLink(Path.join(folder, "launcher"), to: Files.program)
     file = try ClusterFileLoader.load(path)
   }
 

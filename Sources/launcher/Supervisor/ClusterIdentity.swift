@@ -4,62 +4,26 @@ import ApusBase
 import ApusConfiguration
 
 /// The part of a cluster.conf that the members' data was made from, kept beside that data.
-struct ClusterIdentity: Equatable, Sendable {
-  struct Member: Equatable, Sendable {
+struct ClusterIdentity: Codable, Equatable, Sendable {
+  struct Member: Codable, Equatable, Sendable {
     let name: String
     let peerURL: String
-    /// It has never had data: it may start without.
-    var isNew = false
+    /// True if it has never had data, and may therefore start without any.
+    var isNew: Bool?
+
+    private enum CodingKeys: String, CodingKey {
+      case name
+      case peerURL = "peer-url"
+      case isNew = "is-new"
+    }
   }
 
   let token: String
   let members: [Member]
-  /// Its members make room in their stores themselves: so in all clusters that this release has made, while
-  /// those of earlier ones go on as their operators know them.
-  let makesRoom: Bool
-
-  init(token: String, members: [Member], makesRoom: Bool) {
-    self.token = token
-    self.members = members
-    self.makesRoom = makesRoom
-  }
-
-  init(of cluster: ClusterFile) {
-    makesRoom = true
-    token = cluster.token
-    members = cluster.members.map { Member(name: $0.name, peerURL: $0.peerURL.description) }
-  }
-
-  init?(parsing text: String) {
-    guard let json = JSONValue(parsing: text), let token = json["token"]?.text,
-      let list = json["members"]?.elements
-    else { return nil }
-    var members: [Member] = []
-    for element in list {
-      guard let name = element["name"]?.text, let url = element["peer-url"]?.text else {
-        return nil
-      }
-      members.append(Member(name: name, peerURL: url, isNew: element["is-new"]?.flag ?? false))
-    }
-    self.init(token: token, members: members, makesRoom: json["makes-room"]?.flag ?? false)
-  }
 
   /// What is kept beside a cluster's data; nil if there is nothing, or it is damaged.
   static func kept(_ cluster: any ClusterLocation) throws(SystemCallError) -> ClusterIdentity? {
-    try WholeFile.readIfPresent(cluster.identityPath)
-      .flatMap { ClusterIdentity(parsing: String(decoding: $0, as: UTF8.self)) }
-  }
-
-  var text: String {
-    let list = members.map { member in
-      JSONValue.object(
-        [.init("name", .string(member.name)), .init("peer-url", .string(member.peerURL))]
-          + (member.isNew ? [.init("is-new", .bool(true))] : []))
-    }
-    return JSONValue.object([
-      .init("token", .string(token)), .init("makes-room", .bool(makesRoom)),
-      .init("members", .array(list)),
-    ]).prettyText() + "\n"
+    try WholeFile.readIfPresent(cluster.identityPath).flatMap(ClusterIdentity.init(json:))
   }
 
   /// How a file differs from the cluster that its data folder was made for; empty if it does not.
@@ -96,5 +60,12 @@ struct ClusterIdentity: Equatable, Sendable {
         ))
     }
     return problems
+  }
+}
+
+extension ClusterIdentity {
+  init(of cluster: ClusterFile) {
+    token = cluster.token
+    members = cluster.members.map { Member(name: $0.name, peerURL: $0.peerURL.description) }
   }
 }

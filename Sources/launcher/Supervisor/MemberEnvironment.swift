@@ -8,17 +8,14 @@ enum MemberEnvironment {
 
   private static let spacePolicy = FlagTable.environmentName(of: "space-policy") + "=auto"
 
-  /// The environment of a member: this one's without variables that would contradict its flags, and with settings
-  /// of ours unless somebody has made them. Not as flags, for etcd passes over variables that it does not know.
+  /// The launcher's environment, with our defaults, and without variables that would contradict the
+  /// member's flags. The defaults are variables because etcd ignores those that it does not know.
   ///
   /// A member refuses to start if a flag stands on its command line and in its environment too.
   /// - Parameters:
   ///   - environment: `KEY=value` strings.
   ///   - arguments: the member's, a word each: `--name=m1`.
-  ///   - makesRoom: whether the cluster's members see to their stores' space themselves.
-  static func entries(
-    from environment: [String], arguments: [String], makesRoom: Bool
-  ) -> [String] {
+  static func entries(from environment: [String], arguments: [String]) -> [String] {
     let taken = arguments.map { argument in
       FlagTable.environmentName(of: String(argument.dropFirst(2).prefix { $0 != "=" }))
     }
@@ -26,9 +23,8 @@ enum MemberEnvironment {
       let key = String(entry.prefix { $0 != "=" })
       return key != "ETCD_CONFIG_FILE" && !taken.contains(key)
     }
-    let ours = [heapSettings] + (makesRoom ? [spacePolicy] : [])
     return kept
-      + ours.filter { setting in
+      + [heapSettings, spacePolicy].filter { setting in
         let key = setting.prefix { $0 != "=" }
         return !taken.contains(String(key)) && !kept.contains { $0.hasPrefix(key + "=") }
       }

@@ -9,34 +9,28 @@ import Glibc
 struct MemberLog: ~Copyable {
   static let fileBytesMax = 64 << 20
 
-  private let path: String
-  private var descriptor: Int32
+  private static let flags = O_WRONLY | O_CREAT | O_APPEND
+
+  private var file: File
   private var bytes: Int
 
   init(path: String) throws(SystemCallError) {
-    let opened = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
     // Swift 6.2 releases a field twice if it was set before a noncopyable type's initialiser throws.
-    guard opened >= 0 else { throw SystemCallError("open", path) }
-    self.path = path
-    descriptor = opened
-    bytes = Int(lseek(opened, 0, SEEK_END))
+    let opened = try File(path, Self.flags)
+    bytes = (try? opened.byteCount()) ?? 0
+    file = opened
   }
 
-  deinit { close(descriptor) }
-
-  /// Appends what fits; a full disk must not end the supervisor, so errors are dropped.
+  /// A full disk must not end the supervisor, so errors are dropped.
   mutating func append(_ chunk: UnsafeRawBufferPointer) {
-    if bytes + chunk.count > Self.fileBytesMax { rotate() }
-    let count = write(descriptor, chunk.baseAddress, chunk.count)
-    bytes += max(0, count)
+    if bytes + chunk.count > Self.fileBytesMax { try? rotate() }
+    if (try? file.write(chunk)) != nil { bytes += chunk.count }
   }
 
-  private mutating func rotate() {
-    guard rename(path, path + ".1") == 0 else { return }
-    let fresh = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
-    guard fresh >= 0 else { return }
-    close(descriptor)
-    descriptor = fresh
+  private mutating func rotate() throws(SystemCallError) {
+    let path = file.path
+    try FileSystem.rename(path, to: path + ".1", replacing: true)
+    file = try File(path, Self.flags)
     bytes = 0
   }
 }

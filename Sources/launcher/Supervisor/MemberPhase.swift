@@ -133,6 +133,6 @@ struct LogExcerpt: Equatable, Sendable {
     let fatal = lines.last { [.fatal, .panic].contains(LogRecord(parsing: $0).level) }
     guard let line = fatal ?? lines.last else { return "it printed nothing" }
     let error = JSONValue(parsing: line)?["error"]?.text
-    return LogRecord(parsing: line).message + (error.map { ": " + LogRecord.printable($0) } ?? "")
+    return LogRecord(parsing: line).message + (error.map { ": " + $0.printable } ?? "")
   }
 }

@@ -90,7 +90,7 @@ struct MembershipChange {
     try await client.logIn()
     let (id, listed) = try await client.add(plan, isLearner: entry != .voter)
     try announced()
-    say("was added to the cluster with ID \(hex(id))", plan.name, supervisor)
+    say("was added to the cluster with ID \(id.hex)", plan.name, supervisor)
     let member: ManagedMember
     do throws(SystemCallError) {
       member = try supervisor.admit(
@@ -228,7 +228,7 @@ struct MembershipChange {
       try await member.expectExit { () async throws(ControlError) in
         try await client.remove(known.id)
       }
-      say("is no longer a member of the cluster (ID \(hex(known.id)))", plan.name, supervisor)
+      say("is no longer a member of the cluster (ID \(known.id.hex))", plan.name, supervisor)
     }
     // A restart may have started it meanwhile, to give the removal its quorum.
     member.isLeaving = true
@@ -271,8 +271,6 @@ struct MembershipChange {
     supervisor.console.print("\(name) \(text)")
     session.send(.note("\(name) \(text)"))
   }
-
-  private func hex(_ id: UInt64) -> String { String(id, radix: 16) }
 }
 
 /// One member's place in the cluster, as the cluster says it.

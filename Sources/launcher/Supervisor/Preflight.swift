@@ -15,10 +15,8 @@ enum Preflight {
     } catch {
       return ["\(place): the data-dir cannot be created: \(error)"]
     }
-    guard access(cluster.dataDirectory, W_OK | X_OK) == 0 else {
-      return [
-        "\(place): the data-dir \(cluster.dataDirectory) is not writable: \(SystemText.error(errno))"
-      ]
+    do { try FileSystem.checkAccess(cluster.dataDirectory, W_OK | X_OK) } catch {
+      return ["\(place): the data-dir \(cluster.dataDirectory) is not writable: \(error.reason)"]
     }
     return []
   }
@@ -33,14 +31,14 @@ enum Preflight {
 
   /// Data that was made for other members, peer URLs or another token would form no cluster.
   private static func checkIdentity(_ cluster: ClusterFile) -> [String] {
-    let kept: String
+    let kept: Bytes
     do {
       guard try FileSystem.exists(cluster.identityPath), holdsData(cluster) else { return [] }
-      kept = try Files.read(cluster.identityPath)
+      kept = try WholeFile.read(cluster.identityPath)
     } catch {
       return ["\(error)"]
     }
-    guard let identity = ClusterIdentity(parsing: kept) else {
+    guard let identity = ClusterIdentity(json: kept) else {
       return [
         "\(cluster.identityPath) is damaged; move \(cluster.dataDirectory) aside or choose "
           + "another data-dir at \(cluster.path):\(cluster.dataDirectoryLine)"

@@ -84,7 +84,7 @@ extension Supervisor {
         .init(
           name: member.name, peerURL: member.plan.peerURL.description,
           isNew: member.isNew && !member.joins)
-      }, makesRoom: makesRoom)
-    try WholeFile.replace(cluster.identityPath, with: identity.text)
+      })
+    try WholeFile.replace(cluster.identityPath, with: identity.jsonFile)
   }
 }

@@ -42,8 +42,7 @@ extension Supervisor {
     }
     return MemberInvocation(
       program: options.program, arguments: arguments,
-      environment: MemberEnvironment.entries(
-        from: environment, arguments: arguments, makesRoom: makesRoom))
+      environment: MemberEnvironment.entries(from: environment, arguments: arguments))
   }
 
   func didBecomeReady(_ member: ManagedMember) {
@@ -156,11 +155,13 @@ extension Supervisor {
 
   private func processesDidChange() {
     let alive = members.compactMap { member in
-      member.run.identity.map { ProcessRecord.Member(name: member.name, process: $0) }
+      member.run.identity.map {
+        ProcessRecord.Member(name: member.name, pid: $0.pid, startTicks: $0.startTicks)
+      }
     }
     // Only a later launcher needs the file, and it looks at the ports too.
     try? WholeFile.replace(
-      cluster.processesPath, with: ProcessRecord(members: alive).text, syncs: false)
+      cluster.processesPath, with: ProcessRecord(members: alive).jsonFile, syncs: false)
     showProgress()
     stateDidChange()
   }

@@ -40,8 +40,6 @@ actor Supervisor {
   private(set) var formatter: LogFormatter
   /// As the file says now.
   var cluster: ClusterFile
-  /// See ``ClusterIdentity/makesRoom``.
-  private(set) var makesRoom = true
   /// Log lines are shown from the table on.
   private(set) var isFollowing = false
   private(set) var endIsRequested = false
@@ -138,7 +136,6 @@ actor Supervisor {
     if cluster.isRelayed { network = RelayedNetwork(loop: loop) }
     do throws(SystemCallError) {
       let kept = try ClusterIdentity.kept(cluster)
-      makesRoom = Preflight.holdsData(cluster) ? kept?.makesRoom ?? false : true
       for plan in cluster.members {
         let isNew = kept?.members.first { $0.name == plan.name }?.isNew ?? false
         try admit(plan, of: cluster, isNew: isNew)
@@ -169,7 +166,7 @@ actor Supervisor {
     listener?.close()
     for signal in signals { signal.close() }
     for session in farewells { session.send(.done) }
-    if members.allSatisfy({ !$0.phase.isAlive }) { unlink(cluster.processesPath) }
+    if members.allSatisfy({ !$0.phase.isAlive }) { try? FileSystem.remove(cluster.processesPath) }
   }
 
   private func waitUntilServing() async {

@@ -1,7 +1,6 @@
 // Small files and paths. Everything here blocks for a few system calls.
 
 import ApusBase
-import Glibc
 
 enum Files {
   /// Reads a whole file of at most `bytesMax`; files of `/proc`, which have no size, too.
@@ -18,7 +17,7 @@ enum Files {
   /// Returns false if the system refuses.
   @discardableResult
   static func writeAll(_ descriptor: Int32, _ text: String) -> Bool {
-    WholeFile.write(Bytes(text.utf8), toDescriptor: descriptor)
+    (try? File(unowned: descriptor).write(Bytes(text.utf8))) != nil
   }
 
   /// Renames a folder to `name`, or to `name.2`, `name.3` and so on if there is one already.
@@ -38,12 +37,7 @@ enum Files {
   /// Makes a private folder in `TMPDIR`, and returns its absolute path.
   static func makeTemporaryDirectory(_ prefix: String) throws(SystemCallError) -> String {
     let parent = ProcessEnvironment.variables["TMPDIR"].flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
-    var template = Array(Path.join(realPath(parent), prefix + "-XXXXXX").utf8CString)
-    guard mkdtemp(&template) != nil else {
-      throw SystemCallError("create", "a directory in \(parent)")
-    }
-    return String(
-      decoding: template.dropLast().map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+    return try Directory.makeTemporary(Path.join(realPath(parent), prefix + "-"))
   }
 
   static let program = (try? FileSystem.linkTarget("/proc/self/exe")) ?? ""

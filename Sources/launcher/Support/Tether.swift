@@ -48,9 +48,7 @@ enum Tether {
     let folders = (ProcessEnvironment.variables["PATH"] ?? "/bin:/usr/bin")
       .split(separator: ":", omittingEmptySubsequences: false)
     let paths = name.contains("/") ? [name] : folders.map { Path.join(String($0), name) }
-    if !paths.contains(where: { access($0, X_OK) == 0 }) {
-      throw SystemCallError("fork/exec", name)
-    }
+    if !paths.contains(where: FileSystem.isExecutable) { throw SystemCallError("fork/exec", name) }
   }
 }
 

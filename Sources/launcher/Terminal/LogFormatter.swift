@@ -46,7 +46,7 @@ struct LogFormatter: Sendable {
   ) -> String? {
     switch style {
     case .quiet: return nil
-    case .raw: return prefix(member) + LogRecord.printable(text)
+    case .raw: return prefix(member) + LogRecord.withoutTabs(text).printable
     case .pretty:
       let record = LogRecord(parsing: text)
       if isStarting && (record.level == .info || record.level == .debug) { return nil }
@@ -56,7 +56,7 @@ struct LogFormatter: Sendable {
 
   /// Something that happened to a member.
   func event(_ text: String, of member: Int, at time: String, isBad: Bool) -> String {
-    let painted = palette.paint(LogRecord.printable(text), isBad ? .boldRed : .bold)
+    let painted = palette.paint(text.printable, isBad ? .boldRed : .bold)
     return "\(palette.paint(time, .dim)) \(palette.paint("STATE", isBad ? .boldRed : .bold)) "
       + prefix(member) + painted
   }
@@ -65,7 +65,7 @@ struct LogFormatter: Sendable {
   func clusterEvent(_ text: String, at time: String) -> String {
     let name = String(repeating: " ", count: width) + palette.paint(" | ", .dim)
     return "\(palette.paint(time, .dim)) \(palette.paint("STATE", .boldRed)) \(name)"
-      + palette.paint(LogRecord.printable(text), .boldRed)
+      + palette.paint(text.printable, .boldRed)
   }
 
   /// A line that belongs to the event above it.

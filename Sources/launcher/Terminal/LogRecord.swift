@@ -34,17 +34,17 @@ struct LogRecord: Equatable, Sendable {
     else {
       time = nil
       level = nil
-      self.message = Self.printable(line)
+      self.message = Self.withoutTabs(line).printable
       fields = []
       return
     }
     func text(_ key: String) -> String? { members.first { $0.key == key }?.value.text }
     time = text("ts").flatMap(Self.timeOfDay)
     level = text("level").flatMap(Self.level)
-    self.message = Self.printable(message)
+    self.message = message.printable
     let known = ["level", "ts", "caller", "msg", "logger", "stacktrace"]
     fields = members.filter { !known.contains($0.key) }.map { member in
-      Field(key: Self.printable(member.key), value: Self.shown(member.value))
+      Field(key: member.key.printable, value: Self.shown(member.value))
     }
   }
 
@@ -76,19 +76,8 @@ struct LogRecord: Equatable, Sendable {
     return whole.count > valueCharactersMax ? whole.prefix(valueCharactersMax - 1) + "…" : whole
   }
 
-  /// The text without characters that would act on a terminal.
-  static func printable(_ text: String) -> String {
-    guard text.unicodeScalars.contains(where: TerminalSafety.isControl) else { return text }
-    var result = ""
-    for scalar in text.unicodeScalars {
-      switch scalar {
-      case "\t": result += "  "
-      case _ where TerminalSafety.isControl(scalar): result += "\u{fffd}"
-      default: result.unicodeScalars.append(scalar)
-      }
-    }
-    return result
-  }
+  /// The console format of logs and Go's stack traces have tabs, which would be shown as escapes.
+  static func withoutTabs(_ line: String) -> String { line.replacing("\t", with: "  ") }
 }
 
 extension String {

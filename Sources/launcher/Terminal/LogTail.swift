@@ -53,20 +53,13 @@ struct LogTail {
   }
 
   private mutating func read() -> [Line] {
-    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { return [] }
-    defer { close(descriptor) }
-    var chunk = [UInt8](repeating: 0, count: 256 * 1024)
+    guard let file = try? File(path, O_RDONLY) else { return [] }
     var lines: [Line] = []
-    while true {
-      let count = pread(descriptor, &chunk, chunk.count, offset)
-      if count <= 0 { return lines }
-      offset += count
-      let texts = chunk.withUnsafeBytes { bytes in
-        splitter.split(UnsafeRawBufferPointer(rebasing: bytes[..<count]))
-      }
-      for text in texts { lines.append(line(text)) }
+    while let chunk = try? file.read(256 << 10, at: offset), !chunk.isEmpty {
+      offset += chunk.count
+      for text in chunk.withUnsafeBytes({ splitter.split($0) }) { lines.append(line(text)) }
     }
+    return lines
   }
 
   private mutating func line(_ text: String) -> Line {

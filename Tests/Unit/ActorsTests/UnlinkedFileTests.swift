@@ -6,26 +6,27 @@ import Testing
 @Suite struct UnlinkedFileTests {
   /// As `tar` has while it makes a backup.
   @Test func aFileThatIsBeingReadDoesNotShrink() throws {
-    let path = "/tmp/apus-unlinked-read-\(getpid())"
-    let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-    let reader = open(path, O_RDONLY | O_CLOEXEC)
-    try #require(ftruncate(descriptor, 20 << 20) == 0 && reader >= 0 && unlink(path) == 0)
-    defer { close(reader) }
-    let file = UnlinkedFile(descriptor)
-    #expect(file.shrink(by: 8 << 20) && lseek(reader, 0, SEEK_END) == 20 << 20)
+    let unlinked = UnlinkedFile(try File(temporaryIn: "/tmp", prefix: "apus-unlinked-"))
+    let reader = try File(unlinked.file.path, O_RDONLY)
+    try unlinked.file.truncate(to: 20 << 20)
+    try FileSystem.removeExisting(unlinked.file.path)
+    #expect(unlinked.shrink(by: 8 << 20))
+    let count = try reader.byteCount()
+    #expect(count == 20 << 20)
   }
 
   /// As a backup by `cp -l` has one.
   @Test(.enabled(if: ![.overlay, .other].contains(FileSystemKind(at: "/tmp"))))
   func aFileShrinksOnlyOnceItsLastNameIsGone() throws {
-    let path = "/tmp/apus-unlinked-\(getpid())"
-    let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-    try #require(ftruncate(descriptor, 20 << 20) == 0 && link(path, path + "-link") == 0)
-    let file = UnlinkedFile(descriptor)
-    defer { withExtendedLifetime(file) {} }
-    #expect(UnlinkedFile.unlink(path) == 0 && access(path, F_OK) != 0)
-    #expect(file.shrink(by: 8 << 20) && lseek(descriptor, 0, SEEK_END) == 20 << 20)
-    unlink(path + "-link")
-    #expect(!file.shrink(by: 8 << 20) && lseek(descriptor, 0, SEEK_END) == 12 << 20)
+    let unlinked = UnlinkedFile(try File(temporaryIn: "/tmp", prefix: "apus-unlinked-"))
+    let path = unlinked.file.path
+    func byteCount() throws -> Int { try unlinked.file.byteCount() }
+    try unlinked.file.truncate(to: 20 << 20)
+    try FileSystem.link(path, to: path + "-link")
+    try UnlinkedFile.remove(path)
+    #expect(try !FileSystem.exists(path))
+    #expect(try unlinked.shrink(by: 8 << 20) && byteCount() == 20 << 20)
+    try FileSystem.removeExisting(path + "-link")
+    #expect(try !unlinked.shrink(by: 8 << 20) && byteCount() == 12 << 20)
   }
 }

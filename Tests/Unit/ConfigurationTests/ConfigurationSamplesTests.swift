@@ -144,6 +144,6 @@ import Testing
       _ = try read(Array("a: 1\nb: ".utf8) + [0xFC])
     }
     #expect(
-      error?.description == "\(path): line 2: the line is not UTF-8; save the file as UTF-8")
+      error?.description == "\(path): \(TextFile.wrongEncoding)")
   }
 }

@@ -36,7 +36,7 @@ import Testing
   @discardableResult
   private func append(_ source: SnapshotSource, to file: inout GrowingSnapshot) throws -> Int {
     let before = file.byteCount
-    try file.append(source, to: OwnedFile(path: path, flags: O_WRONLY))
+    try file.append(source, to: File(path, O_WRONLY))
     return file.byteCount - before
   }
 

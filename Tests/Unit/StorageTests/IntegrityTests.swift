@@ -50,8 +50,7 @@ private struct Fixture {
 
   /// In place, so that an open store sees it.
   func write(_ bytes: Bytes, at offset: Int, in path: String) throws {
-    let file = try OwnedFile(path: path, flags: O_RDWR)
-    try bytes.withUnsafeBytes { try file.write($0, at: offset) }
+    try File(path, O_RDWR).write(bytes, at: offset)
   }
 
   func flip(_ offset: Int, in path: String, mask: UInt8 = 1) throws {

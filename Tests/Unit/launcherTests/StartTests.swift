@@ -58,26 +58,29 @@ func aNewMemberAvoidsEphemeralPorts(last: UInt16, expected: UInt16) {
     from: [
       "PATH=/bin", "ETCD_NAME=x", "ETCD_DATA_DIR=y", "ETCD_CONFIG_FILE=z", "ETCD_LOG_LEVEL=info",
     ],
-    arguments: ["--name=m1", "--data-dir=d"], makesRoom: false)
+    arguments: ["--name=m1", "--data-dir=d"])
   let heap = "GLIBC_TUNABLES=glibc.malloc.tcache_count=1000"
-  #expect(kept == ["PATH=/bin", "ETCD_LOG_LEVEL=info", heap])
+  #expect(kept == ["PATH=/bin", "ETCD_LOG_LEVEL=info", heap, "ETCD_SPACE_POLICY=auto"])
   let own = ["GLIBC_TUNABLES=", "ETCD_SPACE_POLICY=manual"]
-  #expect(MemberEnvironment.entries(from: own, arguments: [], makesRoom: true) == own)
-  let auto = MemberEnvironment.entries(from: [], arguments: [], makesRoom: true)
+  #expect(MemberEnvironment.entries(from: own, arguments: []) == own)
+  let auto = MemberEnvironment.entries(from: [], arguments: [])
   #expect(auto == [heap, "ETCD_SPACE_POLICY=auto"])
   let byFlag = MemberEnvironment.entries(
-    from: [], arguments: ["--space-policy=manual"], makesRoom: true)
+    from: [], arguments: ["--space-policy=manual"])
   #expect(byFlag == [heap])
 }
 
 @Test func aDataFolderKnowsItsCluster() throws {
   let file = cluster([plan("m1", 10), plan("m2", 20)])
-  let identity = try #require(ClusterIdentity(parsing: ClusterIdentity(of: file).text))
-  #expect(identity == ClusterIdentity(of: file))
+  let stored = """
+    {"token": "etcd-cluster", "makes-room": true, "members": [
+      {"name": "m1", "peer-url": "http://127.0.0.1:11"},
+      {"name": "m2", "peer-url": "http://127.0.0.1:21", "is-new": true}]}
+    """
+  let identity = try #require(ClusterIdentity(json: Array(stored.utf8)))
+  #expect(identity.members.map(\.isNew) == [nil, true])
+  #expect(ClusterIdentity(json: identity.jsonFile) == identity)
   #expect(identity.differences(from: file).isEmpty)
-  // What earlier releases have kept beside their data says nothing of space.
-  let older = try #require(ClusterIdentity(parsing: #"{"token": "t", "members": []}"#))
-  #expect(identity.makesRoom && !older.makesRoom)
 
   let token = [MemberFlag(name: "initial-cluster-token", value: "t", line: 9)]
   let other = cluster([plan("m1", 12, flags: token), plan("m3", 30, flags: token)])
@@ -128,7 +131,7 @@ func aNewMemberAvoidsEphemeralPorts(last: UInt16, expected: UInt16) {
   let long = String(repeating: "x", count: 300)
   excerpt.append(#"{"level":"fatal","msg":"no start","error":"\#(long)\u001b"}"#)
   excerpt.append(#"{"level":"info","msg":"closed"}"#)
-  #expect(excerpt.reason(for: .status(1), wasServing: false) == "no start: \(long)\u{fffd}")
+  #expect(excerpt.reason(for: .status(1), wasServing: false) == "no start: \(long)\\x1b")
 }
 
 @Test func changedSettingsAreShownAsTextWithoutSecrets() {
@@ -161,9 +164,9 @@ func aNewMemberAvoidsEphemeralPorts(last: UInt16, expected: UInt16) {
 
 @Test func processesAreRecognizedByTheirStart() {
   let record = ProcessRecord(members: [
-    .init(name: "m1", process: ProcessIdentity(pid: 12, startTicks: 777))
+    .init(name: "m1", pid: 12, startTicks: 777)
   ])
-  #expect(ProcessRecord(parsing: record.text) == record)
+  #expect(ProcessRecord(json: record.jsonFile) == record)
   #expect(
     ProcessRecord.advice(record.members)
       == "members of an earlier launcher are still running: m1 (pid 12); stop them with: kill 12")

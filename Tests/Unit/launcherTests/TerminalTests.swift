@@ -27,7 +27,7 @@ private func shown(_ line: String, _ style: LogStyle = .pretty) -> String? {
   (#"{"level":"error","ts":1.5,"msg":"x","stacktrace":"a\nb"}"#, "01:02:03.004 ERROR m1   | x"),
   ("panic: oops", "01:02:03.004       m1   | panic: oops"),
   ("{not json", "01:02:03.004       m1   | {not json"),
-  ("\u{1b}[31mred\tx", "01:02:03.004       m1   | \u{fffd}[31mred  x"),
+  ("\u{1b}[31mred\tx", "01:02:03.004       m1   | \\x1b[31mred  x"),
 ])
 func logLinesAreShownForPeople(_ line: String, _ expected: String) {
   #expect(shown(line) == expected)

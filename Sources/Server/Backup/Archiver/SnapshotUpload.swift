@@ -23,8 +23,7 @@ final class SnapshotUpload {
 
   private let name: SnapshotName
   private let directory: String
-  private let path: String
-  private let descriptor: Int32
+  private let spool: UnlinkedFile
   private var slices = SlicedSync()
   private(set) var byteCount = 0
 
@@ -33,10 +32,8 @@ final class SnapshotUpload {
     let chunks = source.makeChunks()
     self.name = name
     self.directory = directory
-    path = directory + "/backup.tmp"
-    descriptor = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-    guard descriptor >= 0 else { throw TargetError(call: "open", path) }
-    unlink(path)
+    spool = UnlinkedFile(try File(directory + "/backup.tmp", O_RDWR | O_CREAT | O_TRUNC))
+    try? FileSystem.remove(spool.file.path)
     while try !chunks.prepare(maxBytes: Self.pieceBytes) {}
     let encoder = ArchiveEncoder(path: name.path)
     while let chunk = try chunks.next(maxBytes: Self.pieceBytes) {
@@ -45,20 +42,16 @@ final class SnapshotUpload {
     try append(encoder.encode(chunks.finishHash(), isLast: true))
   }
 
-  deinit {
-    guard descriptor >= 0 else { return }
-    // Freeing a large file at once would delay the WAL's syncs.
-    UnlinkedFile(descriptor).shrinkGradually()
-  }
+  /// Freeing a large file at once would delay the WAL's syncs.
+  deinit { spool.shrinkGradually() }
 
   /// Blocks until the target has the whole file.
   func send(to target: any BackupTarget) throws {
     let writer = try target.create(name.path)
     var offset = 0
     while offset < byteCount {
-      let piece = try Bytes(unsafeUninitializedCapacity: Self.pieceBytes) { buffer, count in
-        count = try call("read") { pread(descriptor, buffer.baseAddress, Self.pieceBytes, offset) }
-      }
+      let piece = try spool.file.read(Self.pieceBytes, at: offset)
+      guard !piece.isEmpty else { throw SystemCallError("read", spool.file.path, errno: EIO) }
       try writer.write(piece)
       offset += piece.count
     }
@@ -71,27 +64,8 @@ final class SnapshotUpload {
     {
       throw DiskTooFull(directory: directory)
     }
-    var rest = bytes[...]
-    while !rest.isEmpty {
-      let count = try call("write") {
-        rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
-      }
-      rest = rest.dropFirst(count)
-    }
+    try spool.file.write(bytes)
     byteCount += bytes.count
-    try slices.wrote(bytes.count) { [descriptor, path] in
-      guard fdatasync(descriptor) == 0 else { throw TargetError(call: "fdatasync", path) }
-    }
-  }
-
-  /// Runs a system call that transfers at least one byte.
-  private func call(_ name: String, _ body: () -> Int) throws(TargetError) -> Int {
-    while true {
-      let count = body()
-      if count > 0 { return count }
-      guard count < 0, errno == EINTR else {
-        throw TargetError(call: name, path, errno: count < 0 ? errno : EIO)
-      }
-    }
+    try slices.wrote(bytes.count) { [spool] in try spool.file.syncData() }
   }
 }

@@ -141,7 +141,7 @@ public final class HistoryReader {
     _ name: SnapshotName, _ body: (String, @escaping ReadProgress) throws -> Result
   ) throws -> Result? {
     let path = Path.join(directory, "unpacked.db")
-    defer { unlink(path) }
+    defer { try? FileSystem.remove(path) }
     return try unlessUnusable(.snapshot(name)) {
       let byteCount = try unpack(name, to: path)
       observer.begin("loading the snapshot", total: 2 * byteCount)
@@ -174,11 +174,11 @@ public final class HistoryReader {
     let (reader, decoder) = (try target.open(name.path), ArchiveDecoder(path: name.path))
     // An earlier store may share its values with a file of this name.
     try FileSystem.remove(path)
-    let file = try OwnedFile(path: path, flags: O_WRONLY | O_CREAT | O_EXCL)
+    let file = try onDisk(File(path, O_WRONLY | O_CREAT | O_EXCL))
     var offset = 0
     while let piece = try reader.read() {
       try decoder.decode(piece) { content in
-        try file.write(content, at: offset)
+        try onDisk(file.write(content, at: offset))
         offset += content.count
       }
       observer.advance(piece.count)

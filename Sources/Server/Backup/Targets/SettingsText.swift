@@ -1,5 +1,4 @@
 import ApusBase
-import ApusYAML
 
 /// The text of a file that holds secrets. Errors never quote it.
 enum SettingsText {
@@ -17,15 +16,11 @@ enum SettingsText {
     return try lines(bytes, of: path).joined().withoutOuterBlanks
   }
 
-  /// Accepts UTF-8, and UTF-16 or UTF-32 with a byte-order mark. Settings are ASCII, so an 8-bit
-  /// encoding in a comment does no harm.
   static func lines(_ bytes: Bytes, of path: String) throws(TargetError) -> [Substring] {
-    let decoded = try? YAMLText.decode(bytes)
-    guard decoded != nil || !bytes.contains(0) else {
-      throw TargetError(.invalid, "\(path) is not a text file. Save it as UTF-8")
+    guard let text = TextFile.decode(bytes) else {
+      throw TargetError(.invalid, "\(path): \(TextFile.wrongEncoding)")
     }
-    return (decoded ?? String(decoding: bytes, as: UTF8.self))
-      .split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+    return text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
   }
 }
 

@@ -1,7 +1,7 @@
 import ApusYAML
 
-/// Adds members to the text of a cluster.conf and takes them out, if they stand one below the other, and touches
-/// nothing else in it. What comes out is parsed again by the caller before it counts.
+/// Adds and removes members in the text of a cluster.conf, if `members` is a block list. It changes
+/// nothing else. The caller parses the result again before it uses it.
 public enum ClusterFileEditor {
   /// The text with a member behind the others.
   ///

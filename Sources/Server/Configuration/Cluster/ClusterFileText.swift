@@ -5,7 +5,7 @@ import ApusYAML
 public enum ClusterFileText {
   private static let fileBytesMax = 1 << 20
 
-  /// - Throws: ``ConfigurationError`` if it cannot be read, or is in an encoding that YAML does not know.
+  /// - Throws: ``ConfigurationError`` if it cannot be read, or has the wrong encoding.
   public static func read(_ path: String) throws(ConfigurationError) -> String {
     let bytes: Bytes
     do throws(SystemCallError) {
@@ -13,10 +13,10 @@ public enum ClusterFileText {
     } catch {
       throw ConfigurationError("read \(path): \(SystemText.error(error.errno))")
     }
-    do throws(YAMLError) { return try YAMLText.decode(bytes) } catch {
-      throw ConfigurationError(
-        ClusterFileProblem(error.line, error.problem).description(path: path))
+    guard let text = TextFile.decode(bytes) else {
+      throw ConfigurationError("\(path): \(TextFile.wrongEncoding)")
     }
+    return text
   }
 
   /// The document's root node; nil if there is none.

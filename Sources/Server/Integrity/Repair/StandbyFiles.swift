@@ -103,18 +103,14 @@ package final class StandbyFiles: StandbyDisk {
   }
 
   package func appendToDownload(_ bytes: Bytes) throws {
-    let path = StoreReplacement(layout).download
-    let file = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
-    guard file >= 0 else { throw SystemCallError("open", path) }
-    defer { close(file) }
-    guard WholeFile.write(bytes, toDescriptor: file), fdatasync(file) == 0 else {
-      throw SystemCallError("write", path)
-    }
+    let file = try File(StoreReplacement(layout).download, O_WRONLY | O_CREAT | O_APPEND)
+    try file.write(bytes)
+    try file.syncData()
   }
 
   package func installDownload(donorTerm: Term) throws -> (index: LogIndex, kept: String) {
     try StoreReplacement(layout).install(donorTerm: donorTerm, log: log)
   }
 
-  package func removeDownload() { unlink(StoreReplacement(layout).download) }
+  package func removeDownload() { try? FileSystem.remove(StoreReplacement(layout).download) }
 }

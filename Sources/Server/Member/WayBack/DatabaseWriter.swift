@@ -161,7 +161,7 @@ final class DatabaseWriter: Sendable {
       last.isContinued(by: source, removedThrough: removed),
       try last.survivesCompaction(of: source),
       let written = state.written?.fingerprint, try files.confirm(written),
-      let opened = try? OwnedFile(path: layout.etcdStore, flags: O_WRONLY)
+      let opened = try? File(layout.etcdStore, O_WRONLY)
     {
       let lock = try lockDatabase(expecting: written)
       defer { withExtendedLifetime(lock) {} }
@@ -195,7 +195,7 @@ final class DatabaseWriter: Sendable {
   private func rewrite(_ source: SnapshotSource) throws -> GrowingSnapshot {
     try requireSpace()
     let (began, former) = (Instant.now, try files.fingerprint())
-    defer { unlink(files.draft) }
+    defer { try? FileSystem.remove(files.draft) }
     let file = try GrowingSnapshot(source, at: files.draft)
     // Only now, because an etcd that waits for the lock would run on the replaced file.
     let lock = try lockDatabase(expecting: former)

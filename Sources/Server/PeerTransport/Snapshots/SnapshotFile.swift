@@ -21,8 +21,8 @@ final class SnapshotFile: @unchecked Sendable {
   private let executor: ThreadExecutor
   private let report: @Sendable (Event) -> Void
   private let syncs: Histogram
-  private var descriptor: Int32 = -1
-  private var temporaryPath = ""
+  /// Under a temporary name, from the first bytes on.
+  private var file: File?
   private var slices = SlicedSync()
   private var isOver = false
   private var checksum: UInt32 = 0
@@ -56,71 +56,58 @@ final class SnapshotFile: @unchecked Sendable {
   // MARK: The file's thread
 
   private func doAppend(_ bytes: Bytes) {
-    executor.checkIsolated()
-    guard !isOver, openIfNeeded() else { return }
-    let written = WholeFile.write(bytes, toDescriptor: descriptor)
-    guard written else { return fail("write \(temporaryPath)") }
-    checksum = CRC32C.extend(checksum, bytes)
-    slices.wrote(bytes.count) { if fdatasync(descriptor) != 0 { fail("sync \(temporaryPath)") } }
-    if !isOver { report(.wrote(bytes.count)) }
-  }
-
-  private func openIfNeeded() -> Bool {
-    if descriptor >= 0 { return true }
-    var template = Array("\(directory)/tmpXXXXXX".utf8CString)
-    descriptor = mkstemp(&template)
-    guard descriptor >= 0 else {
-      fail("create a file in \(directory)")
-      return false
+    attempt { (file) throws(SystemCallError) in
+      try file.write(bytes)
+      checksum = CRC32C.extend(checksum, bytes)
+      try slices.wrote(bytes.count) { () throws(SystemCallError) in try file.syncData() }
+      return .wrote(bytes.count)
     }
-    _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
-    temporaryPath = template.withUnsafeBufferPointer { buffer in
-      buffer.baseAddress.map { String(cString: $0) } ?? ""
-    }
-    return true
   }
 
   private func doFinish(_ index: UInt64, _ expected: UInt32?) {
-    executor.checkIsolated()
-    guard !isOver, openIfNeeded() else { return }
-    if let expected, expected != checksum {
-      discard()
-      return report(
-        .failed("the file was corrupted in transit: its checksum differs from the sender's"))
+    attempt { (file) throws(SystemCallError) in
+      if let expected, expected != checksum {
+        return .failed("the file was corrupted in transit: its checksum differs from the sender's")
+      }
+      let start = Instant.now
+      try file.sync()
+      syncs.observe(Instant.now.seconds(since: start))
+      let path = "\(directory)/\(index.paddedHex).snap.db"
+      do throws(SystemCallError) { try FileSystem.rename(file.path, to: path) } catch {
+        // The same snapshot may have come before; what is there is complete.
+        guard error.errno == EEXIST else { throw error }
+        try? FileSystem.remove(file.path)
+      }
+      try DurableDirectory.sync(directory)
+      return .stored(path)
     }
-    let start = Instant.now
-    guard fsync(descriptor) == 0 else { return fail("sync \(temporaryPath)") }
-    syncs.observe(Instant.now.seconds(since: start))
-    let path = "\(directory)/\(index.paddedHex).snap.db"
-    do { try FileSystem.rename(temporaryPath, to: path) } catch {
-      // The same snapshot may have come before; what is there is complete.
-      guard error.errno == EEXIST else { return fail("rename \(temporaryPath)", error.errno) }
-      unlink(temporaryPath)
-    }
-    do { try DurableDirectory.sync(directory) } catch {
-      return fail("sync \(directory)", error.errno)
-    }
-    isOver = true
-    closeDescriptor()
-    report(.stored(path))
   }
 
-  private func fail(_ operation: String, _ code: Int32 = errno) {
-    let text = "\(operation): \(SystemText.error(code))"
-    discard()
-    report(.failed(text))
+  /// Runs a step on the file, unless the transfer is over, and reports how it has ended.
+  private func attempt(_ step: (borrowing File) throws(SystemCallError) -> Event) {
+    executor.checkIsolated()
+    guard !isOver else { return }
+    let event: Event
+    do {
+      if file == nil { file = try File(temporaryIn: directory, prefix: "tmp") }
+      event = try step(file!)
+    } catch {
+      event = .failed("\(error)")
+    }
+    switch event {
+    case .wrote: break
+    case .stored:
+      isOver = true
+      file = nil
+    case .failed: discard()
+    }
+    report(event)
   }
 
   private func discard() {
     executor.checkIsolated()
-    guard !isOver else { return }
     isOver = true
-    closeDescriptor()
-    if !temporaryPath.isEmpty { unlink(temporaryPath) }
-  }
-
-  private func closeDescriptor() {
-    if descriptor >= 0 { close(descriptor) }
-    descriptor = -1
+    if let path = file?.path { try? FileSystem.remove(path) }
+    file = nil
   }
 }

@@ -1,5 +1,4 @@
 import ApusBase
-import Glibc
 
 extension Backend {
   /// Moves the files of a store that is not open into `target`, and so leaves a blank store.
@@ -17,7 +16,8 @@ extension Backend {
     }
     try DurableDirectory.make(target)
     let values = try Directory.names(directory).filter { ValueFile.Name.parse($0) != nil }
-    let linked = Set(values.filter { link("\(directory)/\($0)", "\(target)/\($0)") == 0 })
+    let linked = Set(
+      values.filter { (try? FileSystem.link("\(directory)/\($0)", to: "\(target)/\($0)")) != nil })
     try DurableDirectory.sync(target)
     if try exists(directory: directory) { try move([StoreFile.data]) }
     for name in linked { try FileSystem.remove("\(directory)/\(name)") }

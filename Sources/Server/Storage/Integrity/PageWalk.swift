@@ -70,7 +70,7 @@ final class PageWalk {
   /// LMDB's directory of tables.
   let directory: Table
 
-  private let file: OwnedFile
+  private let file: File
   private let fileBytes: Int
   private let meta: Meta
   private let progress: ReadProgress?
@@ -85,8 +85,8 @@ final class PageWalk {
     path: String, progress: ReadProgress? = nil,
     report: @escaping (BackendError) throws(BackendError) -> Void
   ) throws(BackendError) {
-    let file = try OwnedFile(path: path, flags: O_RDONLY)
-    let fileBytes = try file.byteCount()
+    let file = try onDisk(File(path, O_RDONLY))
+    let fileBytes = try onDisk(file.byteCount())
     let meta = try Self.newestMeta(file, fileBytes, report)
     self.path = path
     self.progress = progress
@@ -128,7 +128,7 @@ final class PageWalk {
 
   /// The first two pages hold the metas of the last two transactions, the even one first.
   private static func newestMeta(
-    _ file: borrowing OwnedFile, _ fileBytes: Int,
+    _ file: borrowing File, _ fileBytes: Int,
     _ report: (BackendError) throws(BackendError) -> Void
   ) throws(BackendError) -> Meta {
     var readError: BackendError?
@@ -407,16 +407,13 @@ final class PageWalk {
   }
 
   private static func read(
-    _ file: borrowing OwnedFile, _ count: Int, at offset: Int
+    _ file: borrowing File, _ count: Int, at offset: Int
   ) throws(BackendError) -> Bytes {
-    let (descriptor, path) = (file.descriptor, file.path)
-    var bytes = Bytes(repeating: 0, count: count)
-    let done = try? bytes.withUnsafeMutableBytes {
-      try OwnedFile.read(descriptor, path, into: $0, at: offset)
+    guard let bytes = try? file.read(count, at: offset) else {
+      throw .unreadable(file: file.path, offset: offset)
     }
-    guard let done else { throw .unreadable(file: path, offset: offset) }
-    guard done == count else {
-      throw .corrupted(file: path, detail: "it ends within the bytes at offset \(offset)")
+    guard bytes.count == count else {
+      throw .corrupted(file: file.path, detail: "it ends within the bytes at offset \(offset)")
     }
     return bytes
   }

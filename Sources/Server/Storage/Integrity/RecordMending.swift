@@ -64,10 +64,10 @@ struct RecordMending {
       guard segment.name.kind == .segment, isOriginal(record, of: entry),
         let value = SeparatedRecord.value(of: record, atLeast: 1)
       else { return }
-      let file = try OwnedFile(path: segment.path, flags: O_WRONLY)
-      guard try file.byteCount() >= place.offset + value.count else { return }
-      try file.write(UnsafeRawBufferPointer(rebasing: record[value]), at: place.offset)
-      guard fdatasync(file.descriptor) == 0 else { throw .system(segment.path, "sync", errno) }
+      let file = try onDisk(File(segment.path, O_WRONLY))
+      guard try onDisk(file.byteCount()) >= place.offset + value.count else { return }
+      try onDisk(file.write(UnsafeRawBufferPointer(rebasing: record[value]), at: place.offset))
+      try onDisk(file.syncData())
     }
   }
 

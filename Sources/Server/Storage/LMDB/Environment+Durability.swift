@@ -1,3 +1,4 @@
+import ApusBase
 import CApusLMDB
 import Glibc
 import Synchronization
@@ -44,14 +45,12 @@ extension Environment {
   /// After a failed sync, in this process or an earlier one, they may be in the page cache but not
   /// on the disk, and a later sync would not report that (fsync(2), "ERRORS").
   func proveMetas() throws(BackendError) {
-    guard !hasProvenMetas.load(ordering: .relaxed), let descriptor else { return }
-    let metas = UnsafeMutableRawBufferPointer.allocate(byteCount: 2 * pageBytes, alignment: 16)
-    defer { metas.deallocate() }
-    let count = try OwnedFile.read(descriptor, path, into: metas, at: 0)
-    guard count == metas.count else {
-      throw .cutShort(file: path, byteCount: count, expected: metas.count)
+    guard !hasProvenMetas.load(ordering: .relaxed), let file else { return }
+    let metas = try onDisk(file.read(2 * pageBytes, at: 0))
+    guard metas.count == 2 * pageBytes else {
+      throw .cutShort(file: path, byteCount: metas.count, expected: 2 * pageBytes)
     }
-    try OwnedFile.write(descriptor, path, UnsafeRawBufferPointer(metas), at: 0)
+    try onDisk(file.write(metas, at: 0))
     try sync()
     hasProvenMetas.store(true, ordering: .relaxed)
   }

@@ -31,20 +31,13 @@ extension Environment {
   /// Finds the errno behind a short write, by writing past the end of the file until that fails.
   /// LMDB has no data there, and the file is truncated back afterwards.
   private func reasonOfShortWrite() -> Int32? {
-    guard let descriptor, let status = try? FileStatus(descriptor: descriptor) else { return nil }
-    defer { _ = ftruncate(descriptor, status.byteCount) }
+    guard let file, let end = try? file.byteCount() else { return nil }
+    defer { try? file.truncate(to: end) }
     let block = Bytes(repeating: 0, count: 1 << 20)
     for step in 0..<8 {
-      let code = block.withUnsafeBytes { raw -> Int32 in
-        do throws(BackendError) {
-          try OwnedFile.write(descriptor, path, raw, at: status.byteCount + step * block.count)
-          return 0
-        } catch {
-          if case .diskFull(_, let code) = error { return code }
-          return EIO
-        }
+      do { try file.write(block, at: end + step * block.count) } catch {
+        return FileFailure(errno: error.errno) == .noRoom ? error.errno : EIO
       }
-      if code != 0 { return code }
     }
     return nil
   }

@@ -208,14 +208,11 @@ final class Environment: Sendable {
     return result
   }
 
-  var descriptor: Int32? {
-    var file = mdb_filehandle_t()
-    return mdb_env_get_fd(handle, &file) == 0 ? file : nil
-  }
-
-  /// A second descriptor of the file, which outlives the environment. The caller closes it.
-  func duplicateDescriptor() -> Int32? {
-    descriptor.map { fcntl($0, F_DUPFD_CLOEXEC, 0) }.flatMap { $0 >= 0 ? $0 : nil }
+  /// The data file, which LMDB closes.
+  var file: File? {
+    var descriptor = mdb_filehandle_t()
+    guard mdb_env_get_fd(handle, &descriptor) == 0 else { return nil }
+    return File(unowned: descriptor, path: path)
   }
 
   // MARK: Size

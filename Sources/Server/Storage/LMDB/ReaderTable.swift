@@ -51,15 +51,10 @@ struct ReaderTable {
   private static func link(
     _ path: String, toNewTableUnder prefix: String, _ byteCount: Int
   ) -> String? {
-    var template = Array("\(prefix)XXXXXX".utf8CString)
-    guard
-      let target = template.withUnsafeMutableBufferPointer({ text in
-        mkdtemp(text.baseAddress!).map { String(cString: $0) + name }
-      })
-    else { return nil }
+    guard let target = try? Directory.makeTemporary(prefix) + name else { return nil }
     if allocateInMemory(target, byteCount) {
-      unlink(path)
-      if symlink(target, path) == 0 { return target }
+      try? FileSystem.remove(path)
+      if (try? FileSystem.makeSymbolicLink(path, to: target)) != nil { return target }
     }
     removeFromMemory(target)
     return nil
@@ -71,14 +66,14 @@ struct ReaderTable {
   }
 
   private static func removeFromMemory(_ target: String) {
-    unlink(target)
-    rmdir(Path.directory(of: target))
+    try? FileSystem.remove(target)
+    Directory.removeIfEmpty(Path.directory(of: target))
   }
 
   private static func allocate(_ path: String, _ byteCount: Int) throws(BackendError) {
-    let file = try OwnedFile(path: path, flags: O_RDWR | O_CREAT | O_NOFOLLOW)
+    let file = try onDisk(File(path, O_RDWR | O_CREAT | O_NOFOLLOW))
     // A full XFS refuses to preallocate even the blocks that a file already has.
-    let status = try file.status()
+    let status = try onDisk(file.status())
     let hasBlocks = min(status.byteCount, status.allocatedBytes) >= byteCount
     let code = posix_fallocate(file.descriptor, 0, off_t(byteCount))
     guard code == 0 || hasBlocks && FileFailure(errno: code) == .noRoom else {

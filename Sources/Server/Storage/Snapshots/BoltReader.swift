@@ -12,7 +12,7 @@ public final class BoltReader {
     fileprivate let inline: Bytes
   }
 
-  private let file: OwnedFile
+  private let file: File
   public let fileBytes: Int
   public private(set) var pageBytes = 0
   /// The file's top level, which contains only buckets.
@@ -30,8 +30,9 @@ public final class BoltReader {
 
   public init(path: String, progress: ReadProgress? = nil) throws(BackendError) {
     self.progress = progress
-    file = try OwnedFile(path: path, flags: O_RDONLY)
-    fileBytes = try file.byteCount()
+    let file = try onDisk(File(path, O_RDONLY))
+    fileBytes = try onDisk(file.byteCount())
+    self.file = file
     do throws(BoltProblem) {
       try readMetas()
     } catch {
@@ -52,7 +53,7 @@ public final class BoltReader {
     defer { piece.deallocate() }
     var computed: UInt32 = 0
     for offset in stride(from: 2 * pageBytes, to: contentBytes, by: piece.count) {
-      let count = min(try file.read(into: piece, at: offset), contentBytes - offset)
+      let count = min(try onDisk(file.read(into: piece, at: offset)), contentBytes - offset)
       computed = CRC32C.extend(computed, UnsafeRawBufferPointer(rebasing: piece[..<count]))
     }
     guard computed == checksum else { throw .badSnapshot(file: path, problem: .wrongChecksum) }
@@ -128,11 +129,10 @@ public final class BoltReader {
 
   private func read(into bytes: inout Bytes, at offset: Int) throws(BoltProblem) -> Int {
     try bytes.withUnsafeMutableBufferPointer { (buffer) throws(BoltProblem) in
-      do throws(BackendError) {
+      do throws(SystemCallError) {
         return try file.read(into: UnsafeMutableRawBufferPointer(buffer), at: offset)
       } catch {
-        if case .ioFailure(_, _, let code) = error { throw .io(errno: code) }
-        throw .io(errno: EIO)
+        throw .io(errno: error.errno)
       }
     }
   }

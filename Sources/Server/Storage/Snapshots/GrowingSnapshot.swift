@@ -1,4 +1,4 @@
-import ApusBase
+public import ApusBase
 import Glibc
 
 /// A bbolt file that follows a store by appending to itself.
@@ -30,7 +30,7 @@ public struct GrowingSnapshot: Sendable {
     var overrides = source.overrides
     checkedCompaction = try ScheduledCompaction(view, overrides).revision
     try overrides.compactRecreatedKeys(in: view)
-    let file = try OwnedFile(path: path, flags: O_RDWR | O_CREAT | O_TRUNC)
+    let file = try onDisk(File(path, O_RDWR | O_CREAT | O_TRUNC))
     try write(view, overrides, to: file)
     initialBytes = byteCount
   }
@@ -72,7 +72,7 @@ public struct GrowingSnapshot: Sendable {
   ///
   /// - Precondition: ``isContinued(by:removedThrough:)`` and ``survivesCompaction(of:)``, and nobody
   ///   else has changed the file.
-  public mutating func append(_ source: SnapshotSource, to file: borrowing OwnedFile)
+  public mutating func append(_ source: SnapshotSource, to file: borrowing File)
     throws(BackendError)
   {
     var overrides = source.overrides
@@ -85,18 +85,18 @@ public struct GrowingSnapshot: Sendable {
   }
 
   private mutating func write(
-    _ view: ReadView, _ overrides: SnapshotOverrides, to file: borrowing OwnedFile
+    _ view: ReadView, _ overrides: SnapshotOverrides, to file: borrowing File
   ) throws(BackendError) {
     var pass = SnapshotPass(view, overrides, writer)
     var checksum = checksum
     let layout = try pass.writePages(to: file, at: byteCount) {
       checksum = CRC32C.extend(checksum, $0)
     }
-    try file.syncData()
+    try onDisk(file.syncData())
     // One meta page is intact at any time, and afterwards either one suffices.
     for id in [1, 0] {
-      try file.write(layout.meta(id: id, checksum: checksum), at: id * BoltFormat.pageBytes)
-      try file.syncData()
+      try onDisk(file.write(layout.meta(id: id, checksum: checksum), at: id * BoltFormat.pageBytes))
+      try onDisk(file.syncData())
     }
     (writer, self.checksum, byteCount) = (pass.writer, checksum, layout.byteCount)
   }

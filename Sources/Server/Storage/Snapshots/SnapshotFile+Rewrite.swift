@@ -16,7 +16,7 @@ extension SnapshotFile {
         source, overrides: overrides, checksHash: false, progress: progress, emit: output.put)
       try output.finish()
     } catch {
-      unlink(path)
+      try? FileSystem.remove(path)
       throw error
     }
   }
@@ -26,14 +26,14 @@ extension SnapshotFile {
 private final class BoltOutput {
   private static let writeBytes = 1 << 20
 
-  private let file: OwnedFile
+  private let file: File
   private var writer = BoltWriter()
   private var unopened = BackendBucket.allCases[...]
   private var current: BackendBucket?
   private var offset = 2 * BoltFormat.pageBytes
 
   init(_ path: String) throws(BackendError) {
-    file = try OwnedFile(path: path, flags: O_RDWR | O_CREAT | O_TRUNC)
+    file = try onDisk(File(path, O_RDWR | O_CREAT | O_TRUNC))
   }
 
   func put(
@@ -50,8 +50,8 @@ private final class BoltOutput {
     writer.endBucket()
     let layout = writer.finish()
     try writePages()
-    try file.write(layout.metas, at: 0)
-    try file.sync()
+    try onDisk(file.write(layout.metas, at: 0))
+    try onDisk(file.sync())
   }
 
   private func advance(to bucket: BackendBucket?) {
@@ -64,7 +64,7 @@ private final class BoltOutput {
 
   private func writePages() throws(BackendError) {
     let pages = writer.takePages()
-    try file.write(pages, at: offset)
+    try onDisk(file.write(pages, at: offset))
     offset += pages.count
   }
 }

@@ -90,25 +90,25 @@ public enum SnapshotFile {
     from view: ReadView, to path: String, overrides: SnapshotOverrides = SnapshotOverrides()
   ) throws(BackendError) -> Int {
     do throws(BackendError) {
-      let file = try OwnedFile(path: path, flags: O_RDWR | O_CREAT | O_TRUNC)
+      let file = try onDisk(File(path, O_RDWR | O_CREAT | O_TRUNC))
       var pass = SnapshotPass(view, overrides, BoltWriter())
       let layout = try pass.writePages(to: file, at: 2 * BoltFormat.pageBytes)
-      try file.write(layout.metas, at: 0)
-      try file.sync()
+      try onDisk(file.write(layout.metas, at: 0))
+      try onDisk(file.sync())
       return layout.byteCount
     } catch {
-      unlink(path)
+      try? FileSystem.remove(path)
       throw error
     }
   }
 
   /// Adds the SHA-256 of the whole file at its end, as clients do who save the stream.
   public static func appendHash(to path: String) throws(BackendError) {
-    let file = try OwnedFile(path: path, flags: O_RDWR)
-    let count = try file.byteCount()
+    let file = try onDisk(File(path, O_RDWR))
+    let count = try onDisk(file.byteCount())
     let digest = try hash(file, count)
-    try digest.withBuffer { (raw) throws(BackendError) in try file.write(raw, at: count) }
-    try file.sync()
+    try onDisk(file.write(digest, at: count))
+    try onDisk(file.sync())
   }
 
   /// Whether a SHA-256 follows the pages, by etcd's rule.
@@ -133,39 +133,28 @@ public enum SnapshotFile {
   public static func hashes(
     _ path: String, progress: ReadProgress? = nil
   ) throws(BackendError) -> (stored: Bytes, computed: Bytes)? {
-    let file = try OwnedFile(path: path, flags: O_RDONLY)
-    let count = try file.byteCount()
+    let file = try onDisk(File(path, O_RDONLY))
+    let count = try onDisk(file.byteCount())
     guard hasHash(byteCount: count) else { return nil }
-    var stored = Bytes(repeating: 0, count: hashBytes)
-    _ = try readInto(&stored, file, at: count - hashBytes)
+    let stored = try onDisk(file.read(hashBytes, at: count - hashBytes))
     return (stored, try hash(file, count - hashBytes, progress))
   }
 
   private static func hash(
-    _ file: borrowing OwnedFile, _ count: Int, _ progress: ReadProgress? = nil
+    _ file: borrowing File, _ count: Int, _ progress: ReadProgress? = nil
   ) throws(BackendError) -> Bytes {
     var digest = SHA256Stream()
     var offset = 0
-    var piece = Bytes(repeating: 0, count: readBytes)
+    let piece = UnsafeMutableRawBufferPointer.allocate(byteCount: readBytes, alignment: 16)
+    defer { piece.deallocate() }
     while offset < count {
-      let wanted = min(readBytes, count - offset)
-      let read = min(try readInto(&piece, file, at: offset), wanted)
+      let read = min(try onDisk(file.read(into: piece, at: offset)), count - offset)
       guard read > 0 else { break }
-      piece.withBuffer { digest.update(UnsafeRawBufferPointer(rebasing: $0[..<read])) }
+      digest.update(UnsafeRawBufferPointer(rebasing: piece[..<read]))
       offset += read
       progress?(read)
     }
     return digest.finish()
-  }
-
-  private static func readInto(
-    _ bytes: inout Bytes, _ file: borrowing OwnedFile, at offset: Int
-  ) throws(BackendError) -> Int {
-    let path = file.path
-    let descriptor = file.descriptor
-    return try bytes.withUnsafeMutableBufferPointer { (buffer) throws(BackendError) in
-      try OwnedFile.read(descriptor, path, into: UnsafeMutableRawBufferPointer(buffer), at: offset)
-    }
   }
 
   /// Reads the whole file without keeping its data: checks hash, structure and contents.

@@ -27,14 +27,14 @@ struct SnapshotPass {
 
   /// Writes all pages but the metas, and shows them to `written`. The last ones are not synced.
   mutating func writePages(
-    to file: borrowing OwnedFile, at start: Int, written: (Bytes) -> Void = { _ in }
+    to file: borrowing File, at start: Int, written: (Bytes) -> Void = { _ in }
   ) throws(BackendError) -> BoltLayout {
     var (offset, slices) = (start, SlicedSync())
     while true {
       try advance(maxBytes: SlicedSync.sliceBytesMin)
       let pages = takePages()
-      try file.write(pages, at: offset)
-      try slices.wrote(pages.count) { () throws(BackendError) in try file.syncData() }
+      try onDisk(file.write(pages, at: offset))
+      try slices.wrote(pages.count) { () throws(BackendError) in try onDisk(file.syncData()) }
       written(pages)
       offset += pages.count
       if let layout { return layout }

@@ -7,7 +7,7 @@ import Synchronization
 /// slots).
 public final class SnapshotSource: Sendable {
   let overrides: SnapshotOverrides
-  /// Of the last entry in it.
+  /// The Raft index of the snapshot's last entry.
   public let index: LogIndex
   /// The ``Backend/generation`` of its file.
   public let generation: UInt64

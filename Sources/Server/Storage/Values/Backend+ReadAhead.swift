@@ -16,13 +16,10 @@ extension Backend {
     var bytesLeft = bytesMax
     for (path, byteCount) in files where bytesLeft > 0 {
       // It may have been collected meanwhile.
-      let descriptor = Glibc.open(path, O_RDONLY | O_CLOEXEC)
-      guard descriptor >= 0 else { continue }
-      defer { Glibc.close(descriptor) }
-      var byte: UInt8 = 0
+      guard let file = try? File(path, O_RDONLY) else { continue }
       for offset in stride(from: 0, to: min(byteCount, bytesLeft), by: Self.hintBytes) {
-        posix_fadvise(descriptor, off_t(offset), off_t(Self.hintBytes), POSIX_FADV_WILLNEED)
-        _ = pread(descriptor, &byte, 1, off_t(max(0, offset - Self.hintedBytesMax)))
+        posix_fadvise(file.descriptor, off_t(offset), off_t(Self.hintBytes), POSIX_FADV_WILLNEED)
+        _ = try? file.read(1, at: max(0, offset - Self.hintedBytesMax))
       }
       bytesLeft -= byteCount
     }

@@ -7,7 +7,7 @@ final class PackedFileWriter {
 
   let number: ValueFile.Number
   private let capacity: Int
-  private let file: OwnedFile
+  private let file: File
   private var pending: Bytes = []
   private var writtenCount = 0
   private var syncedCount = 0
@@ -16,11 +16,11 @@ final class PackedFileWriter {
 
   init(in directory: ValueDirectory, capacity: Int) throws(BackendError) {
     let added = try directory.add(.packed, capacity: capacity) { (path) throws(BackendError) in
-      try OwnedFile(path: path, flags: O_RDWR | O_CREAT | O_EXCL)
+      try onDisk(File(path, O_RDWR | O_CREAT | O_EXCL))
     }
     number = added.name.number
     self.capacity = capacity
-    do throws(BackendError) { file = try OwnedFile(path: added.path, flags: O_WRONLY) } catch {
+    do throws(BackendError) { file = try onDisk(File(added.path, O_WRONLY)) } catch {
       directory.discard(added.name.number)
       throw error
     }
@@ -43,7 +43,7 @@ final class PackedFileWriter {
   func flush(sync: Bool) throws(BackendError) {
     try writePending()
     guard sync, syncedCount < writtenCount else { return }
-    try file.syncData()
+    try onDisk(file.syncData())
     syncedCount = writtenCount
   }
 
@@ -51,7 +51,7 @@ final class PackedFileWriter {
   func keep() { keptCount = writtenCount }
 
   /// Truncates the bytes that no commit references. The writer cannot be used afterwards.
-  func discardRest() { ftruncate(file.descriptor, off_t(keptCount)) }
+  func discardRest() { try? file.truncate(to: keptCount) }
 
   private func writePending() throws(BackendError) {
     try pending.withBuffer { (bytes) throws(BackendError) in try write(bytes) }
@@ -59,7 +59,7 @@ final class PackedFileWriter {
   }
 
   private func write(_ bytes: UnsafeRawBufferPointer) throws(BackendError) {
-    try file.write(bytes, at: writtenCount)
+    try onDisk(file.write(bytes, at: writtenCount))
     writtenCount += bytes.count
   }
 }

@@ -31,7 +31,7 @@ final class ValueDirectory: Sendable {
     var files = ValueFiles(directory: path)
     for name in try onDisk(Directory.names(path)).compactMap(ValueFile.Name.parse) {
       files.all[name.number] = try ValueFile(
-        name, OwnedFile(path: "\(path)/\(name)", flags: O_RDONLY))
+        name, onDisk(File("\(path)/\(name)", O_RDONLY)))
     }
     self.path = path
     lastNumber = Atomic(files.all.keys.max() ?? 0)
@@ -51,7 +51,7 @@ final class ValueDirectory: Sendable {
   /// - Parameter make: puts a file at the path, and opens it.
   /// - Returns: a file whose name is durable.
   func add(
-    _ kind: ValueFile.Kind, capacity: Int, make: (String) throws(BackendError) -> OwnedFile
+    _ kind: ValueFile.Kind, capacity: Int, make: (String) throws(BackendError) -> File
   ) throws(BackendError) -> ValueFile {
     let name = ValueFile.Name(number: lastNumber.add(1, ordering: .relaxed).newValue, kind: kind)
     do throws(BackendError) {
@@ -60,7 +60,7 @@ final class ValueDirectory: Sendable {
       current.withLock { $0.all[name.number] = file }
       return file
     } catch {
-      unlink("\(path)/\(name)")
+      try? FileSystem.remove("\(path)/\(name)")
       throw error
     }
   }
@@ -70,10 +70,10 @@ final class ValueDirectory: Sendable {
   func link(_ source: String, capacity: Int = 0) throws(BackendError) -> ValueFile? {
     do throws(BackendError) {
       return try add(.segment, capacity: capacity) { (path) throws(BackendError) in
-        guard Glibc.link(source, path) == 0 else { throw .system(path, "link", errno) }
-        let file = try OwnedFile(path: path, flags: O_RDONLY)
+        try onDisk(FileSystem.link(source, to: path))
+        let file = try onDisk(File(path, O_RDONLY))
         // The link count is stored in the inode, so syncing the directory is not enough.
-        try file.sync()
+        try onDisk(file.sync())
         return file
       }
     } catch {
@@ -84,7 +84,7 @@ final class ValueDirectory: Sendable {
 
   /// Deletes a file that no commit has ever referred to.
   func discard(_ number: ValueFile.Number) {
-    if let file = takeOut(number) { unlink(file.path) }
+    if let file = takeOut(number) { try? FileSystem.remove(file.path) }
   }
 
   func takeOut(_ number: ValueFile.Number) -> ValueFile? {

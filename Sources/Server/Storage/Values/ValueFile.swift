@@ -40,10 +40,10 @@ final class ValueFile: Sendable {
   nonisolated(unsafe) let map: UnsafeRawBufferPointer
 
   /// - Parameter capacity: how long it may become; 0 if it does not grow.
-  init(_ name: Name, _ file: borrowing OwnedFile, capacity: Int = 0) throws(BackendError) {
+  init(_ name: Name, _ file: borrowing File, capacity: Int = 0) throws(BackendError) {
     self.name = name
     path = file.path
-    byteCount = min(try file.byteCount(), ValuePlace.offsetMax)
+    byteCount = min(try onDisk(file.byteCount()), ValuePlace.offsetMax)
     let count = max(byteCount, capacity)
     let start = count > 0 ? mmap(nil, count, PROT_READ, MAP_SHARED, file.descriptor, 0) : nil
     guard start != MAP_FAILED else { throw .system(file.path, "mmap", errno) }
@@ -60,14 +60,12 @@ final class ValueFile: Sendable {
   }
 
   func cutUnreachableEnd(by maxBytes: Int) throws(BackendError) {
-    let file = try OwnedFile(path: path, flags: O_WRONLY)
+    let file = try onDisk(File(path, O_WRONLY))
     // The inode's link count must be durable first, or a crash could bring back the snapshot's
     // name for an incomplete file.
-    try file.sync()
-    let rest = max(byteCount, try file.byteCount() - maxBytes)
-    guard ftruncate(file.descriptor, off_t(rest)) == 0 else {
-      throw .system(path, "ftruncate", errno)
-    }
+    try onDisk(file.sync())
+    let rest = max(byteCount, try onDisk(file.byteCount()) - maxBytes)
+    try onDisk(file.truncate(to: rest))
   }
 
   func uncheckedValue(at place: ValuePlace) throws(BackendError) -> UnsafeRawBufferPointer {

@@ -212,8 +212,8 @@ extension ValueLog {
   private func delete(_ path: String, _ environment: Environment) throws(BackendError) {
     // After a failed sync, the disk may hold an older LMDB state that still references the file.
     try environment.proveMetas()
-    guard UnlinkedFile.unlink(path) == 0 || errno == ENOENT else {
-      throw .system(path, "unlink", errno)
+    do { try UnlinkedFile.remove(path) } catch {
+      if error.errno != ENOENT { throw BackendError(error) }
     }
   }
 }

@@ -15,7 +15,8 @@ class LongRead {
   /// Whether the read is in a scheduling queue. Maintained by ``LongReadTurns``.
   var isInLine = false
   var isAtReader = false
-  /// False after a restart, so that the wait for a reader cannot expose it to the next compaction.
+  /// False once a compaction has restarted this read, because the next one could overtake it too
+  /// while it waits for a reader thread.
   var usesReaders = true
   /// See ``StoreRead/account``.
   var account: Budget?

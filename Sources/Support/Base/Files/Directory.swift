@@ -43,6 +43,19 @@ public enum Directory {
     }
   }
 
+  /// Creates a private directory whose path is `prefix` and six random characters.
+  public static func makeTemporary(_ prefix: String) throws(SystemCallError) -> String {
+    var name = Bytes("\(prefix)XXXXXX\0".utf8)
+    guard mkdtemp(&name) != nil else {
+      throw SystemCallError("create a directory in", Path.directory(of: prefix))
+    }
+    return String(decoding: name.dropLast(), as: UTF8.self)
+  }
+
+  /// Returns whether it has removed the directory.
+  @discardableResult
+  public static func removeIfEmpty(_ path: String) -> Bool { rmdir(path) == 0 }
+
   /// Removes a file, a link, or a directory with everything in it. Absence is success.
   public static func removeAll(_ path: String) throws(SystemCallError) {
     if unlink(path) == 0 || errno == ENOENT { return }

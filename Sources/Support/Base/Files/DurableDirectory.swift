@@ -22,16 +22,11 @@ public enum DurableDirectory {
 
   /// Makes the names in a directory durable.
   public static func sync(_ path: String) throws(SystemCallError) {
-    let directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    guard directory >= 0 else { throw SystemCallError("open", path) }
-    defer { close(directory) }
-    guard fsync(directory) == 0 else {
-      throw SystemCallError("fsync", path)
-    }
+    try File(path, O_RDONLY | O_DIRECTORY).sync()
   }
 
-  /// Makes the name of a file or directory durable, unless it stands in a directory of somebody else who
-  /// has seen to that: one that we may not read, or that cannot change.
+  /// Makes the name of a file or directory durable, unless its parent directory is unreadable or
+  /// read-only.
   public static func syncName(of path: String) throws(SystemCallError) {
     do throws(SystemCallError) { try sync(parent(of: Path.withoutTrailingSlashes(path))) } catch {
       // fsync(2): EROFS and EINVAL where a file system has nothing to sync.

@@ -33,8 +33,7 @@ public struct FileStatus: Equatable, Sendable {
     self.init(status)
   }
 
-  /// - Parameter path: names the file in an error.
-  public init(descriptor: Int32, path: String = "an open file") throws(SystemCallError) {
+  init(descriptor: Int32, path: String) throws(SystemCallError) {
     var status = stat()
     guard fstat(descriptor, &status) == 0 else { throw SystemCallError("fstat", path) }
     self.init(status)

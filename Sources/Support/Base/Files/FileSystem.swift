@@ -72,8 +72,28 @@ public enum FileSystem {
     guard Glibc.rename(source, target) == 0 else { throw SystemCallError("rename", both) }
   }
 
+  /// Gives a file a second name. It fails with `EEXIST` if that name is taken.
+  public static func link(_ source: String, to target: String) throws(SystemCallError) {
+    guard Glibc.link(source, target) == 0 else { throw SystemCallError("link", target) }
+  }
+
+  public static func makeSymbolicLink(_ path: String, to target: String) throws(SystemCallError) {
+    guard symlink(target, path) == 0 else { throw SystemCallError("symlink", path) }
+  }
+
+  /// - Parameter mode: what this process wants to do, as in access(2).
+  public static func checkAccess(_ path: String, _ mode: Int32) throws(SystemCallError) {
+    guard access(path, mode) == 0 else { throw SystemCallError("access", path) }
+  }
+
+  public static func isExecutable(_ path: String) -> Bool { access(path, X_OK) == 0 }
+
   /// Succeeds if the file does not exist.
   public static func remove(_ path: String) throws(SystemCallError) {
     guard unlink(path) == 0 || errno == ENOENT else { throw SystemCallError("remove", path) }
+  }
+
+  public static func removeExisting(_ path: String) throws(SystemCallError) {
+    guard unlink(path) == 0 else { throw SystemCallError("remove", path) }
   }
 }

@@ -15,8 +15,8 @@ public final class LogFile: @unchecked Sendable {
   private let isRegular: Bool
   private let rotation: LogRotation?
   private let spaceLimit: LogSpaceLimit?
-  /// Negative while there is nothing to write to.
-  private var descriptor: Int32 = -1
+  /// Nil while there is nothing to write to.
+  private var file: File?
   private var bytes = 0
   /// Whether the file ends within a line, as it can after a power cut.
   private var isTorn = false
@@ -36,41 +36,35 @@ public final class LogFile: @unchecked Sendable {
     self.rotation = isRegular ? rotation : nil
     compressor = rotation?.compresses == true ? try? ThreadExecutor(name: "apus-log-gzip") : nil
     if let error = reopen(), !lacksReader(error) {
-      throw LogSinkError(
-        description: "couldn't open sink \(path.goQuoted): open \(path): \(SystemText.error(error))"
-      )
+      throw LogSinkError(description: "couldn't open sink \(path.goQuoted): \(error)")
     }
   }
 
-  deinit { if descriptor >= 0 { close(descriptor) } }
-
   /// Makes sure that the next lines go where the path leads. It waits for the first reader of a pipe.
   func followPath() {
-    let held = try? FileStatus(descriptor: descriptor)
+    let held = try? file?.status()
     if let named = try? FileStatus(path), named.identity == held?.identity {
       // logrotate's `copytruncate` empties the file in place.
       bytes = named.byteCount
       return
     }
     // A renamed file is better than none, but lines in a removed one would be lost uncounted.
-    if isRegular, held?.linkCount == 0 { close(exchange(&descriptor, with: -1)) }
+    if isRegular, held?.linkCount == 0 { file = nil }
     while let error = reopen(), lacksReader(error) { blockThread(for: .milliseconds(100)) }
   }
 
   /// Writes a line, into a new file if this one would grow beyond its limit.
   /// False if the disk did not take it whole.
   func write(_ line: [UInt8], at time: LogTime) -> Bool {
-    guard descriptor >= 0 else { return false }
+    guard file != nil else { return false }
     if let rotation, bytes > 0, bytes + line.count > rotation.fileBytesMax {
       rotate(rotation, at: time)
     }
     let line = isTorn ? [UInt8(ascii: "\n")] + line : line
-    guard line.withUnsafeBytes({ LogOutput.write($0, to: descriptor) }) else {
+    do { try file?.write(line) } catch {
       // Only a file that we rotate is surely ours alone, so that a partial line can be taken back.
-      let partial = Int(lseek(descriptor, 0, SEEK_END)) - bytes
-      if rotation != nil, partial > 0, partial < line.count {
-        _ = ftruncate(descriptor, off_t(bytes))
-      }
+      let partial = ((try? file?.byteCount()) ?? bytes) - bytes
+      if rotation != nil, partial > 0, partial < line.count { try? file?.truncate(to: bytes) }
       examineEnd()
       return false
     }
@@ -79,31 +73,24 @@ public final class LogFile: @unchecked Sendable {
     return true
   }
 
-  /// - Returns: the error number, if the previous descriptor stays.
-  private func reopen() -> Int32? {
-    let fresh = open(
-      path, O_WRONLY | O_APPEND | O_CLOEXEC | (isRegular ? O_CREAT : O_NONBLOCK), mode)
-    guard fresh >= 0 else { return errno }
-    if descriptor >= 0 { close(descriptor) }
-    descriptor = fresh
+  /// - Returns: the error, if the previous file stays.
+  private func reopen() -> SystemCallError? {
+    let flags = O_WRONLY | O_APPEND | (isRegular ? O_CREAT : O_NONBLOCK)
+    do { file = try File(path, flags, mode: mode) } catch { return error }
     examineEnd()
     return nil
   }
 
   /// See fifo(7).
-  private func lacksReader(_ error: Int32) -> Bool {
-    error == ENXIO && (try? FileStatus(path))?.kind == .pipe
+  private func lacksReader(_ error: SystemCallError) -> Bool {
+    error.errno == ENXIO && (try? FileStatus(path))?.kind == .pipe
   }
 
   private func examineEnd() {
     guard isRegular else { return }
-    (bytes, isTorn) = (Int(lseek(descriptor, 0, SEEK_END)), false)
-    let reader = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
-    guard reader >= 0 else { return }
-    defer { close(reader) }
-    var last: UInt8 = 0
-    isTorn =
-      bytes > 0 && pread(reader, &last, 1, off_t(bytes - 1)) == 1 && last != UInt8(ascii: "\n")
+    bytes = (try? file?.byteCount()) ?? 0
+    let last = bytes > 0 ? try? File(path, O_RDONLY | O_NONBLOCK).read(1, at: bytes - 1).first : nil
+    isTorn = last != nil && last != UInt8(ascii: "\n")
   }
 
   private func rotate(_ rotation: LogRotation, at time: LogTime) {
@@ -174,13 +161,13 @@ private struct LogHousekeeping: Sendable {
   func run() {
     var backups = list()
     if rotation.backupsMax > 0, backups.count > rotation.backupsMax {
-      for name in backups[rotation.backupsMax...] { unlink(names.folder + name) }
+      for name in backups[rotation.backupsMax...] { try? FileSystem.remove(names.folder + name) }
       backups.removeSubrange(rotation.backupsMax...)
     }
     for name in backups {
       let path = names.folder + name
       if rotation.daysMax > 0, let age = age(of: path), age > Int64(rotation.daysMax) * 86_400 {
-        unlink(path)
+        try? FileSystem.remove(path)
       } else if rotation.compresses, !name.hasSuffix(".gz") {
         compress(path)
       }
@@ -200,15 +187,15 @@ private struct LogHousekeeping: Sendable {
 
   /// The compressed file appears as a whole or not at all.
   private func compress(_ path: String) {
-    let source = open(path, O_RDONLY | O_CLOEXEC)
-    guard source >= 0 else { return }
-    defer { close(source) }
-    let count = Int(lseek(source, 0, SEEK_END))
-    guard count > 0, count <= Int(UInt32.max),
-      let bytes = mmap(nil, count, PROT_READ, MAP_PRIVATE, source, 0), bytes != MAP_FAILED
+    guard let source = try? File(path, O_RDONLY), let count = try? source.byteCount(), count > 0,
+      count <= Int(UInt32.max),
+      let bytes = mmap(nil, count, PROT_READ, MAP_PRIVATE, source.descriptor, 0),
+      bytes != MAP_FAILED
     else { return }
     let packed = Gzip.compress(UnsafeRawBufferPointer(start: bytes, count: count))
     munmap(bytes, count)
-    if (try? WholeFile.replace(path + ".gz", with: packed, syncs: false)) != nil { unlink(path) }
+    if (try? WholeFile.replace(path + ".gz", with: packed, syncs: false)) != nil {
+      try? FileSystem.remove(path)
+    }
   }
 }

@@ -42,7 +42,7 @@ public struct LogJournal: Sendable {
       send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL))
     }
     return sent == record.count
-      || line.withUnsafeBytes { LogOutput.write($0, to: STDERR_FILENO) }
+      || (try? File(unowned: STDERR_FILENO).write(line)) != nil
   }
 
   /// Fields as `NAME=value`; the message with its length, since it may hold line ends.

@@ -41,7 +41,7 @@ public enum LogOutput: Sendable {
     // `/dev/stdout` cannot be opened if it is a socket, as under systemd, or another user's pipe.
     if let named = try? FileStatus(path), named.kind != .regular {
       for standard in [STDOUT_FILENO, STDERR_FILENO]
-      where named.identity == (try? FileStatus(descriptor: standard))?.identity {
+      where named.identity == (try? File(unowned: standard).status())?.identity {
         return .descriptor(standard)
       }
     }
@@ -53,25 +53,7 @@ public enum LogOutput: Sendable {
     switch self {
     case .journal(let journal): journal.write(line.bytes, level: line.level)
     case .file(let file): file.write(line.bytes, at: line.time)
-    case .descriptor(let descriptor):
-      line.bytes.withUnsafeBytes { Self.write($0, to: descriptor) }
+    case .descriptor(let descriptor): (try? File(unowned: descriptor).write(line.bytes)) != nil
     }
-  }
-
-  public static func write(_ line: UnsafeRawBufferPointer, to descriptor: Int32) -> Bool {
-    var rest = line
-    while let base = rest.baseAddress, rest.count > 0 {
-      let written = Glibc.write(descriptor, base, rest.count)
-      if written > 0 {
-        rest = UnsafeRawBufferPointer(rebasing: rest[written...])
-      } else if written < 0, errno == EAGAIN {
-        // A terminal shared with another program may be non-blocking.
-        var waiting = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
-        poll(&waiting, 1, -1)
-      } else if written == 0 || errno != EINTR {
-        return false
-      }
-    }
-    return true
   }
 }

@@ -100,7 +100,7 @@ public final class LogSink: Sendable {
   /// line is written.
   public static func standardError() -> LogSink {
     LogSink(LogOptions(), clock: LogTime.now) { line in
-      _ = line.withUnsafeBytes { LogOutput.write($0, to: STDERR_FILENO) }
+      try? File(unowned: STDERR_FILENO).write(line)
     }
   }
 

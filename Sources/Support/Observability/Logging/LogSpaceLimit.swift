@@ -20,7 +20,7 @@ struct LogSpaceLimit: Sendable {
     var total = sizes.reduce(0, +)
     let limit = max(total / 2 + free / 2, capacity / 10)
     for (path, size) in zip(paths, sizes).dropFirst().reversed() where total > limit {
-      guard unlink(path) == 0 else { continue }
+      guard (try? FileSystem.removeExisting(path)) != nil else { continue }
       total -= size
       log.warn(
         "deleted the oldest file of the audit log, which would otherwise fill the disk",

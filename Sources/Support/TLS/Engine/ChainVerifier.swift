@@ -3,10 +3,12 @@ import CApusOpenSSL
 
 /// Whether the certificates of the other end lead to a trusted one, by the rules of Go's x509 package.
 ///
-/// `X509_verify_cert` refuses what etcd's users have: certificates without `digitalSignature` or with
-/// `anyExtendedKeyUsage`, all but one of the authorities of a name, a client named like its authority.
+/// `X509_verify_cert` refuses certificates that etcd's users have. Its callback could forgive a missing
+/// `digitalSignature`, and `anyExtendedKeyUsage`. But without key identifiers it builds the wrong chain:
+/// it takes a client that is named like its authority for self-signed, and tries only the first of
+/// several authorities with one name (test_tls_forms.py).
 final class ChainVerifier {
-  /// Whoever is not known yet could ask for many; Go's limit.
+  /// Limits the signature checks that an unauthenticated peer can cause. Go has the same limit.
   private static let signaturesMax = 100
 
   /// Stays on its thread, and is of use as long as the verifier; hence the unchecked conformance.
@@ -30,7 +32,7 @@ final class ChainVerifier {
   ///   - role: who verifies.
   init(_ store: OpaquePointer, role: TLSContext.Role) {
     self.store = store
-    // Go takes the gated usage of old authorities for that of servers.
+    // Go treats the Server Gated Crypto usage as serverAuth.
     let wanted = role == .server ? XKU_SSL_CLIENT : XKU_SSL_SERVER | XKU_SGC
     uses = UInt32(wanted | XKU_ANYEKU)
     shown = certificates(X509_STORE_CTX_get0_untrusted(store))

@@ -19,7 +19,7 @@ final class HandshakeQueue {
     waiting.append(step)
     let timer = timer ?? LoopTimer(loop: loop) { [weak self] in self?.work() }
     self.timer = timer
-    // While it fires it counts as armed, and looks for more by itself.
+    // The timer counts as armed while its callback runs, which drains the queue.
     if !timer.isArmed { timer.schedule(after: .zero) }
   }
 

@@ -15,9 +15,12 @@ public final class ScratchDirectory: Sendable {
   public init(in parent: String) throws(CommandFailure) {
     _ = Self.cleanup
     path = try Self.paths.withLock { (paths) throws(CommandFailure) in
-      var name = Array(Path.join(parent, "apus-replay-XXXXXX").utf8) + [0]
-      guard mkdtemp(&name) != nil else { throw .system("create a directory in", parent, errno) }
-      return paths.insert(String(decoding: name.dropLast(), as: UTF8.self)).memberAfterInsert
+      do throws(SystemCallError) {
+        let path = try Directory.makeTemporary(Path.join(parent, "apus-replay-"))
+        return paths.insert(path).memberAfterInsert
+      } catch {
+        throw .system(error.call, parent, error.errno)
+      }
     }
   }
 

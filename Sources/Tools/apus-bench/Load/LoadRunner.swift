@@ -84,6 +84,6 @@ struct Progress: Sendable {
   func line(_ text: String) {
     guard isShown else { return }
     let bytes = Array((text + "\n").utf8)
-    _ = bytes.withUnsafeBytes { write(2, $0.baseAddress, $0.count) }
+    try? File(unowned: STDERR_FILENO).write(bytes)
   }
 }

@@ -75,7 +75,7 @@ enum BackupCommand {
     let text =
       (takesSnapshot ? "Archived a full snapshot. " : "")
       + "Revision \(marker.revision) was read back from history \(report.history) (\(report.settings))."
-    call.console.print(session.format == .json ? json.goText : Shown.printable(text))
+    call.console.print(session.format == .json ? json.goText : text.printable)
   }
 
   /// Listing the alarms adds an entry to the Raft log. It changes no key, and works without space.

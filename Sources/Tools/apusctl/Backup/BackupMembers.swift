@@ -40,12 +40,12 @@ struct BackupMembers {
     missing = list.members.filter { voter in
       !voter.isLearner && !all.contains { $0.report.member == voter.id }
     }
-    .map { Shown.printable($0.name) }
+    .map { $0.name.printable }
   }
 
   func name(of member: Member) -> String {
     let name = list.members.first { $0.id == member.report.member }?.name
-    return Shown.printable(name ?? member.endpoint.description)
+    return (name ?? member.endpoint.description).printable
   }
 
   /// Where a write can go: to this member, or to a voter if it is a learner.

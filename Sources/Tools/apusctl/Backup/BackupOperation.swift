@@ -55,7 +55,6 @@ final class BackupOperation {
 
   /// Returns the losses that the members had reported.
   func acceptLosses() async throws(CommandFailure) -> [String] {
-    // Members of earlier releases report no loss, and would refuse the request.
     let affected = cluster.members.filter { !$0.report.loss.isEmpty }
     _ = try await cluster.send(BackupRequest(.acceptLoss), to: affected)
     _ = try await wait(BackupRequest(.report), for: "the members to accept the loss") { members in
@@ -66,7 +65,7 @@ final class BackupOperation {
       }
       return isPending ? nil : members.first
     }
-    return Set(affected.map { Shown.printable($0.report.loss) }).sorted()
+    return Set(affected.map { $0.report.loss.printable }).sorted()
   }
 
   /// What is wrong with the backup although its newest state has been read back.
@@ -78,7 +77,7 @@ final class BackupOperation {
     }
     if let loss, !toleratesLoss { throw Self.failure(loss) }
     let upkeep = members.first { !$0.report.failedUpkeep.isEmpty }.map {
-      "\(cluster.name(of: $0)) has failed to \(Shown.printable($0.report.failedUpkeep)). Its server log has the error"
+      "\(cluster.name(of: $0)) has failed to \($0.report.failedUpkeep.printable). Its server log has the error"
     }
     return [loss, upkeep].compactMap(\.self)
   }
@@ -156,7 +155,7 @@ final class BackupOperation {
   }
 
   private func line(_ member: Member, _ text: KeyPath<BackupReport, String>) -> String {
-    "\(cluster.name(of: member)): \(Shown.printable(member.report[keyPath: text]))"
+    "\(cluster.name(of: member)): \(member.report[keyPath: text].printable)"
   }
 
   private static func failure(_ text: String) -> CommandFailure {

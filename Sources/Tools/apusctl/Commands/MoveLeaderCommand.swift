@@ -36,7 +36,7 @@ enum MoveLeaderCommand {
       fields: nil, protobuf: response)
     if session.format == .simple {
       call.console.print(
-        "Leadership transferred from \(Shown.hex(leader)) to \(Shown.hex(target))")
+        "Leadership transferred from \(leader.hex) to \(target.hex)")
     }
   }
 

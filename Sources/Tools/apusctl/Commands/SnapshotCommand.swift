@@ -62,19 +62,15 @@ enum SnapshotCommand {
     }
     let path = call.positionals[0]
     let part = path + ".part"
-    let descriptor = openPath(part)
-    guard descriptor >= 0 else {
-      throw failure("could not open \(part) (open \(part): \(SystemText.error(errno)))")
-    }
+    let file = try create(part)
     let version: String
     do throws(CommandFailure) {
-      defer { close(descriptor) }
       version =
         consistency == "s"
-        ? try await receive(into: descriptor, session)
-        : try await receiveCurrent(into: descriptor, at: part, session, call)
+        ? try await receive(into: file, session)
+        : try await receiveCurrent(into: file, session, call)
     } catch {
-      unlink(part)
+      try? FileSystem.remove(part)
       throw error
     }
     do throws(SystemCallError) {
@@ -86,13 +82,15 @@ enum SnapshotCommand {
     if !version.isEmpty { call.console.print("Server version \(version)") }
   }
 
-  private static func openPath(_ path: String) -> Int32 {
-    open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
+  private static func create(_ path: String) throws(CommandFailure) -> File {
+    do { return try File(path, O_WRONLY | O_CREAT | O_TRUNC) } catch {
+      throw failure("could not open \(path) (\(error))")
+    }
   }
 
   /// Like ``receive(into:_:)``, for a snapshot that must pass a ``SnapshotBarrier``.
   private static func receiveCurrent(
-    into descriptor: Int32, at path: String, _ session: Session, _ call: Invocation
+    into file: borrowing File, _ session: Session, _ call: Invocation
   ) async throws(CommandFailure) -> String {
     // Installers such as Kubespray rescue a survivor's data with etcdctl, and pass no flag.
     let isLenient = call.isCalledAsEtcdTool && !call.flags.isSet("consistency")
@@ -112,13 +110,13 @@ enum SnapshotCommand {
         throw CommandFailure(error, code: CommandFailure.Code.interrupted)
       }
       try doubt("no quorum has confirmed that \(session.endpoints[0]) is up to date (\(error))")
-      return try await receive(into: descriptor, session)
+      return try await receive(into: file, session)
     }
     var version = ""
     var reason = "it comes from a member that has not reached revision \(barrier.revision)"
     for _ in 1...downloadsMax {
-      version = try await receive(into: descriptor, session)
-      do { if try barrier.isPassed(bySnapshotAt: path) { return version } } catch {
+      version = try await receive(into: file, session)
+      do { if try barrier.isPassed(bySnapshotAt: file.path) { return version } } catch {
         reason = "it cannot be read (\(error))"
         break
       }
@@ -129,11 +127,11 @@ enum SnapshotCommand {
 
   /// Writes the stream to a file and makes it durable; returns the server's version.
   private static func receive(
-    into descriptor: Int32, _ session: Session
+    into file: borrowing File, _ session: Session
   ) async throws(CommandFailure) -> String {
     let code = CommandFailure.Code.interrupted
-    guard lseek(descriptor, 0, SEEK_SET) == 0, ftruncate(descriptor, 0) == 0 else {
-      throw failure("could not write the snapshot: \(SystemText.error(errno))")
+    do { try file.truncate(to: 0) } catch {
+      throw failure("could not write the snapshot: \(error.reason)")
     }
     let stream = try await reporting(code: code) { () async throws(EtcdClientError) in
       try session.client.snapshot(endpoint: session.endpoints[0], timeout: session.longTimeout)
@@ -148,21 +146,19 @@ enum SnapshotCommand {
       }
       guard let chunk else { break }
       if !chunk.version.isEmpty { version = chunk.version }
-      size += chunk.blob.count
       let shown =
         bar ?? ProgressBar("saving", total: chunk.blob.count + Int(clamping: chunk.remainingBytes))
       shown.advance(chunk.blob.count)
       bar = shown
-      guard WholeFile.write(Bytes(chunk.blob), toDescriptor: descriptor) else {
-        throw failure("could not write the snapshot: \(SystemText.error(errno))")
+      do { try file.write(Bytes(chunk.blob), at: size) } catch {
+        throw failure("could not write the snapshot: \(error.reason)")
       }
+      size += chunk.blob.count
     }
     guard size % sectorBytes == checksumBytes else {
       throw failure("sha256 checksum not found [bytes: \(size)]")
     }
-    guard fsync(descriptor) == 0 else {
-      throw failure("could not sync the snapshot: \(SystemText.error(errno))")
-    }
+    do { try file.sync() } catch { throw failure("could not sync the snapshot: \(error.reason)") }
     return version
   }
 }

@@ -1,5 +1,6 @@
 // user add, delete, get, list, passwd, grant-role, revoke-role
 
+import ApusBase
 import ApusCommandKit
 import EtcdAPI
 import EtcdClient
@@ -166,7 +167,7 @@ enum UserCommand {
         protobuf: response)
     }
     // In every form the first lines are plain.
-    call.console.print("User: \(call.console.isOutputTerminal ? Shown.printable(name) : name)")
+    call.console.print("User: \(call.console.isOutputTerminal ? name.printable : name)")
     for role in response.roles {
       call.console.print("")
       let details = try await reporting { () async throws(EtcdClientError) in

@@ -168,8 +168,8 @@ struct ClusterProbe {
         case nil: "it has no client URL"
         case .failure(let error): error.reason
         case .success(let other):
-          "this address leads to member \(Shown.hex(other.header.memberID)) of cluster "
-            + Shown.hex(other.header.clusterID)
+          "this address leads to member \(other.header.memberID.hex) of cluster "
+            + other.header.clusterID.hex
         }
       var figures = MemberFigures(member, at: url, status: .failure(Unseen(reason)))
       figures.metricsOnly = tried?.metricsOnly
@@ -198,7 +198,7 @@ struct ClusterProbe {
       identity.clientURLs = found.list?.members.first { $0.id == id }?.clientUrls
       // A load balancer may have sent the request for metrics to another member.
       if let metrics = try? found.page.get().metrics,
-        metrics.series("etcd_server_id").first?["server_id"] == Shown.hex(id)
+        metrics.series("etcd_server_id").first?["server_id"] == id.hex
       {
         identity.startTime = metrics["process_start_time_seconds"]
       }

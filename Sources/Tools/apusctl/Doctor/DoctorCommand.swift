@@ -69,12 +69,12 @@ enum DoctorCommand {
       let indent = column("", head.count)
       if outcome.findings.isEmpty {
         for (index, line) in lines(outcome).enumerated() {
-          console.print((index == 0 ? head : indent) + Shown.printable(line))
+          console.print((index == 0 ? head : indent) + line.printable)
         }
       }
       for finding in outcome.findings {
-        console.print(head + Shown.printable(finding.text), .boldRed)
-        console.print(indent + "-> " + Shown.printable(finding.advice))
+        console.print(head + finding.text.printable, .boldRed)
+        console.print(indent + "-> " + finding.advice.printable)
       }
     }
     let count = checkup.findings.count

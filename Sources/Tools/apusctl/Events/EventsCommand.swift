@@ -72,7 +72,7 @@ private struct EventReader {
 
   /// Returns whether any member has given its events.
   mutating func printNew(of members: [MemberFigures]) async -> Bool {
-    let names = members.map { Shown.printable($0.name.isEmpty ? Shown.hex($0.id) : $0.name) }
+    let names = members.map { ($0.name.isEmpty ? $0.id.hex : $0.name).printable }
     let calls = members.map { [client = session.client, lastNumbers] member in
       Task { await Self.events(of: member, after: lastNumbers[member.id] ?? 0, client) }
     }
@@ -86,7 +86,7 @@ private struct EventReader {
         for var event in events where event.time >= start {
           // A member writes an ID for a name that it does not know yet.
           for (other, name) in zip(members, names) {
-            event.text.replace(Shown.hex(other.id), with: name)
+            event.text.replace(other.id.hex, with: name)
           }
           merged.append((event, position))
         }
@@ -102,7 +102,7 @@ private struct EventReader {
       if session.format == .json {
         let member = members[position]
         let owner: JSONValue = [
-          "member": .string(member.name), "member_id": .string(Shown.hex(member.id)),
+          "member": .string(member.name), "member_id": .string(member.id.hex),
         ]
         session.console.print(owner.appending(event.json).compactText)
       } else {
@@ -125,7 +125,7 @@ private struct EventReader {
         .events, UsageMessage.encode(["after": .int(number)]),
         endpoint: try Endpoint(member.endpoint), timeout: timeout)
       let json = UsageMessage.decode(response)
-      guard json?["member_id"]?.text == Shown.hex(member.id) else {
+      guard json?["member_id"]?.text == member.id.hex else {
         throw EtcdClientError(.unavailable, "\(member.endpoint) leads to another member")
       }
       return .success((json?["events"]?.elements ?? []).compactMap(ClusterEvent.init(json:)))
@@ -138,7 +138,7 @@ private struct EventReader {
     error.code == .unimplemented
       ? "keeps no events, because it runs etcd or Apus before 0.8.0"
       : "did not answer, so its events are missing: "
-        + Shown.printable(error.connectionError ?? error.message)
+        + (error.connectionError ?? error.message).printable
   }
 
   /// `2006-01-02 15:04:05.000`.

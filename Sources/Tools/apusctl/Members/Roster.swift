@@ -192,7 +192,7 @@ extension EtcdClientError {
 }
 
 extension Etcdserverpb_Member {
-  var label: String { name.isEmpty ? id.hex : Shown.printable(name) }
+  var label: String { name.isEmpty ? id.hex : name.printable }
 }
 
 extension [Etcdserverpb_Member] {

@@ -27,7 +27,7 @@ struct FieldsPrinter: OperationPrinter {
   }
 
   private mutating func id(_ name: String, _ value: UInt64) {
-    field(name, hexIDs ? Shown.hex(value) : "\(value)")
+    field(name, hexIDs ? value.hex : "\(value)")
   }
 
   private mutating func lease(_ name: String, _ value: Int64) {

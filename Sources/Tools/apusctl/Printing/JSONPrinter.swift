@@ -18,7 +18,7 @@ enum JSONPrinter {
   }
 
   private static func id(_ id: UInt64, isHex: Bool) -> JSONValue? {
-    isHex ? .string(Shown.hex(id)) : .int(id).unlessEmpty
+    isHex ? .string(id.hex) : .int(id).unlessEmpty
   }
 
   static func keyValue(_ keyValue: Mvccpb_KeyValue) -> JSONValue {

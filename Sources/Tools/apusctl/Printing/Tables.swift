@@ -10,7 +10,7 @@ extension Table {
       header: ["ID", "Status", "Name", "Peer Addrs", "Client Addrs", "Is Learner"],
       rows: members.map {
         [
-          Shown.hex($0.id), $0.name.isEmpty ? "unstarted" : "started", $0.name,
+          $0.id.hex, $0.name.isEmpty ? "unstarted" : "started", $0.name,
           $0.peerUrls.joined(separator: ","), $0.clientUrls.joined(separator: ","),
           "\($0.isLearner)",
         ]
@@ -38,7 +38,7 @@ extension Table {
   ) -> [String] {
     let unused = Shown.unusedPercent(inUse: response.dbSizeInUse, size: response.dbSize)
     return [
-      endpoint, Shown.hex(response.header.memberID), response.version, response.storageVersion,
+      endpoint, response.header.memberID.hex, response.version, response.storageVersion,
       NumberText.size(response.dbSize), NumberText.size(response.dbSizeInUse), "\(unused)%",
       NumberText.size(response.dbSizeQuota), "\(response.leader == response.header.memberID)",
       "\(response.isLearner)", "\(response.raftTerm)", "\(response.raftIndex)",

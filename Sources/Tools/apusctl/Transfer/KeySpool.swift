@@ -23,11 +23,16 @@ final class KeySpool {
   private(set) var count = 0
 
   init(in directory: String) throws(CommandFailure) {
-    var path = Array("\(directory)/apusctl-XXXXXX".utf8CString)
-    let descriptor = mkstemp(&path)
-    guard descriptor >= 0, unlink(path) == 0, let file = fdopen(descriptor, "w+") else {
-      throw Self.failure(directory)
+    let descriptor: Int32
+    do {
+      let created = try File(temporaryIn: directory, prefix: "apusctl-")
+      try FileSystem.remove(created.path)
+      descriptor = dup(created.descriptor)
+    } catch {
+      throw Self.failure(directory, error.reason)
     }
+    // The entries are small, so they go through the C library's buffer.
+    guard let file = fdopen(descriptor, "w+") else { throw Self.failure(directory) }
     (self.directory, self.file) = (directory, file)
   }
 
@@ -101,11 +106,12 @@ final class KeySpool {
     return nil
   }
 
-  private static func failure(_ directory: String) -> CommandFailure {
-    let reason = SystemText.error(errno)
-    return CommandFailure(
+  private static func failure(_ directory: String, _ reason: String = SystemText.error(errno))
+    -> CommandFailure
+  {
+    CommandFailure(
       CommandFailure.Code.error,
-      "cannot use a temporary file in \(Shown.printable(directory)): \(reason). Set TMPDIR to a "
+      "cannot use a temporary file in \(directory.printable): \(reason). Set TMPDIR to a "
         + "directory with space for about twice the input")
   }
 }

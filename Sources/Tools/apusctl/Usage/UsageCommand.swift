@@ -70,8 +70,8 @@ enum UsageCommand {
         CommandFailure.Code.error, "no member reports its load; apusctl doctor shows why")
     }
     for (member, error) in missing {
-      let name = Shown.printable(member.name)
-      let reason = error.code == .unimplemented ? "it runs etcd or an older Apus" : error.message
+      let name = member.name.printable
+      let reason = error.code == .unimplemented ? "it runs etcd" : error.message
       query.session.console.printError("The load of \(name) is not included: \(reason)")
     }
     return report

@@ -22,8 +22,7 @@ struct UsageQuery {
     }
     throw CommandFailure(
       CommandFailure.Code.error,
-      "etcd and older releases of Apus have neither usage reports nor quotas; name a current Apus "
-        + "member in --endpoints")
+      "etcd has neither usage reports nor quotas; name an Apus member in --endpoints")
   }
 
   func report(_ request: UsageRequest, at endpoint: Endpoint?) async throws(EtcdClientError)
@@ -37,7 +36,7 @@ struct UsageQuery {
     return report
   }
 
-  /// Nil if the member does not report them, like etcd and older releases.
+  /// Nil if the member does not report them, like etcd.
   func slowRequests(of member: MemberFigures) async -> [SlowRequest]? {
     let response = try? await session.client.rawCall(
       .usage, UsageMessage.encode(["view": .string(SlowRequest.view)]),
@@ -86,7 +85,7 @@ struct UsageQuery {
       prefixes = level
     }
     let clients = await load(UsageRequest(.clients, limit: 10), of: members).report
-    let names = Shown.printable(missing.map(\.member.name).joined(separator: ", "))
+    let names = missing.map(\.member.name).joined(separator: ", ").printable
     let without = missing.isEmpty ? "" : ", without \(names)"
     return ["Busiest in the last minute\(without):"]
       + prefixes.highlights.map { "  prefix \($0)" } + clients.highlights.map { "  client \($0)" }

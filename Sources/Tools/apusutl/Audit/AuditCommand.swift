@@ -19,7 +19,7 @@ enum AuditCommand {
     for path in call.positionals.dropFirst() {
       let damaged = try AuditFile.read(path) { search.add($0) }
       if damaged > 0 {
-        call.console.printError("\(Shown.printable(path)): skipped damaged lines: \(damaged)")
+        call.console.printError("\(path.printable): skipped damaged lines: \(damaged)")
       }
     }
     let trail = KeyTrail(search)

@@ -29,7 +29,7 @@ enum AuditFile {
     guard intact > 0 || damaged <= 1 else {
       throw CommandFailure(
         CommandFailure.Code.invalidInput,
-        "\(Shown.printable(path)) is not an audit log in UTF-8, with one JSON object in each line")
+        "\(path.printable) is not an audit log in UTF-8, with one JSON object in each line")
     }
     return max(damaged, isComplete ? 0 : 1)
   }
@@ -42,7 +42,7 @@ enum AuditFile {
   private static func readLines(_ path: String, each: (Bytes) -> Void) throws(CommandFailure)
     -> Bool
   {
-    let name = Shown.printable(path)
+    let name = path.printable
     // zlib passes a file through that is not compressed (zlib.h, `gzread`).
     guard let file = gzopen(path, "rbe") else {
       throw CommandFailure(CommandFailure.Code.error, "\(SystemCallError("open", name))")

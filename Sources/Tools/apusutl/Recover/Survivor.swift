@@ -90,7 +90,7 @@ struct Survivor {
     let running: [String] = try LoopRuntime.run(dialing: PeerDialer(), log: log) { runtime in
       try await voters.concurrentCompactMap { voter in
         for url in voter.peerURLs where try await Self.answers(url, in: cluster, runtime) {
-          return "\(Shown.printable(voter.name)) (\(url))"
+          return "\(voter.name.printable) (\(url))"
         }
         return nil
       }

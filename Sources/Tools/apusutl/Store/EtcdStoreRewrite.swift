@@ -11,7 +11,7 @@ func rewriteEtcdStore(
 ) throws(CommandFailure) {
   // etcd removes files with this prefix at its start, should the process be killed.
   let copy = file + ".tmp.rewrite"
-  defer { unlink(copy) }
+  defer { try? FileSystem.remove(copy) }
   let bar = ProgressBar("\(title) \(file)", total: SnapshotFile.bytesToRead(of: file))
   defer { bar.clear() }
   try CommandFailure.translating {

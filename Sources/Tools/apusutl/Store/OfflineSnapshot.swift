@@ -17,7 +17,7 @@ struct OfflineSnapshot {
   /// Writes a file like one that a client saves. It appears under `path` only when it is complete.
   func save(to path: String) throws(CommandFailure) {
     let part = path + ".part"
-    defer { unlink(part) }
+    defer { try? FileSystem.remove(part) }
     try CommandFailure.translating {
       var overrides = changes
       overrides.setPortableVersion()

@@ -288,7 +288,7 @@ def test_the_log_and_doctor_name_what_has_filled_the_store(api):
 def test_an_etcd_member_enforces_nothing_but_its_writes_count(api):
     with Cluster(("etcd35", "apus", "apus")) as cluster:
         etcd, apus, _ = clients = [Client(api, endpoint) for endpoint in cluster.endpoints]
-        assert "name a current Apus member" in apusctl(cluster, "quota", "set", "/t/", "--keys=1", at=cluster.members[0], fails=True)
+        assert "name an Apus member" in apusctl(cluster, "quota", "set", "/t/", "--keys=1", at=cluster.members[0], fails=True)
         set_quota(cluster, clients, "/t/", "--keys=1")
         for key in (b"/t/1", b"/t/2", b"__apus/quota/no-limits"):
             etcd.put(key, b"")

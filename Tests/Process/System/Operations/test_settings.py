@@ -31,7 +31,7 @@ def run(folder, program, *words, **variables):
     (["apus", "--name=a,b"], {}, "cannot contain a comma"),
     (["apus", "--name=a,b", "--initial-cluster=c=http://127.0.0.1:1"], {}, "cannot contain a comma"),
     (["apusctl", "member", "add", "a,b", "--peer-urls=http://127.0.0.1:1", "--endpoints=127.0.0.1:1"], {}, "cannot contain a comma"),
-    (["apus", "--auth-file=latin.yaml"], {}, "not UTF-8"),
+    (["apus", "--auth-file=latin.yaml"], {}, "Save it as UTF-8"),
     (["apus", f"ETCD_ROOT_PASSWORD={SECRET}"], {}, "not a valid flag"),
     (["apus", f"--listen-peer-urls={URL}/path"], {}, "user name or password"),
     (["apus"], {"ETCD_INITIAL_CLUSTER": f"a={URL}"}, "user name or password"),

@@ -104,10 +104,13 @@ import Testing
     let forms: [Bytes] = [
       Bytes("\u{FEFF}# March\r\n\r\n  \(Self.hexKey.uppercased())  # current\r\n".utf8),
       Bytes("\"\(Self.base64Key)\"\n".utf8),
-      Bytes("# M".utf8) + [0xe4] + "rz\n\(Self.hexKey)".utf8,
+      Bytes("# März\n\(Self.hexKey)".utf8),
       [0xff, 0xfe] + "\(Self.hexKey)\r\n".utf8.flatMap { [$0, 0] },
     ]
     for form in forms { #expect(try open(keys: form).contents(of: "a") == [1]) }
+    let latin = Bytes("# M".utf8) + [0xe4] + "rz\n\(Self.hexKey)".utf8
+    #expect(
+      targetError { try open(keys: latin) }?.description.hasSuffix("Save it as UTF-8") == true)
     try open(keys: 200..<232).store([2], as: "raw")
     #expect(try open(keys: Digest.hex(200..<232).utf8).contents(of: "raw") == [2])
   }

@@ -31,7 +31,7 @@ struct Folder: Sendable {
 
   private func deleteIfAbandoned(_ path: String) {
     guard let status = try? FileStatus(path, followingLinks: false) else { return }
-    if WallClock.now - status.modified > Self.abandonedAfter { unlink(path) }
+    if WallClock.now - status.modified > Self.abandonedAfter { try? FileSystem.remove(path) }
   }
 
   /// Gives a file its name, unless the name is taken, and makes both durable.
@@ -49,11 +49,14 @@ struct Folder: Sendable {
 
   private func link(_ file: FolderFile, to path: String) throws(TargetError) {
     do { try DurableDirectory.make(Path.directory(of: path)) } catch { throw TargetError(error) }
-    // Unlike rename(2), link(2) never replaces a file.
-    if Glibc.link(file.path, path) == 0 || errno == EEXIST { return }
-    // Some SMB and FUSE file systems have no hard links.
-    guard [EPERM, EOPNOTSUPP, ENOSYS].contains(errno) else { throw TargetError(call: "link", path) }
-    do { try FileSystem.rename(file.path, to: path) } catch {
+    do throws(SystemCallError) {
+      // Unlike rename(2), link(2) never replaces a file.
+      do { try FileSystem.link(file.path, to: path) } catch {
+        // Some SMB and FUSE file systems have no hard links.
+        guard [EPERM, EOPNOTSUPP, ENOSYS].contains(error.errno) else { throw error }
+        try FileSystem.rename(file.path, to: path)
+      }
+    } catch {
       if error.errno != EEXIST { throw TargetError(error) }
     }
   }
@@ -66,7 +69,7 @@ struct Folder: Sendable {
   func delete(_ name: String) throws(TargetError) {
     do { try FileSystem.remove(Path.join(root, name)) } catch { throw TargetError(error) }
     var directory = Path.directory(of: name)
-    while directory != ".", rmdir(Path.join(root, directory)) == 0 {
+    while directory != ".", Directory.removeIfEmpty(Path.join(root, directory)) {
       directory = Path.directory(of: directory)
     }
   }

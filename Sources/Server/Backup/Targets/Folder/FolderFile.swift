@@ -5,68 +5,54 @@ import Synchronization
 /// An open file of a ``Folder``.
 final class FolderFile: Sendable {
   let path: String
-  /// Locked during each call, so that a call that was abandoned never meets a reused descriptor.
-  private let descriptor: Mutex<Int32>
+  /// Locked during each call, so that a call that was abandoned never meets a closed file.
+  private let file: Mutex<File?>
 
   init(_ path: String, flags: Int32) throws(TargetError) {
-    let opened = Glibc.open(path, flags | O_CLOEXEC, 0o600)
-    guard opened >= 0 else {
-      let isMissing = errno == ENOENT && flags & O_CREAT == 0
-      throw TargetError(call: "open", path, kind: isMissing ? .missing : nil)
-    }
     self.path = path
-    descriptor = Mutex(opened)
+    do { file = Mutex(try File(path, flags)) } catch {
+      throw TargetError(error, kind: error.errno == ENOENT && flags & O_CREAT == 0 ? .missing : nil)
+    }
   }
 
-  deinit { descriptor.withLock { if $0 >= 0 { Glibc.close($0) } } }
-
   /// Empty at the end of the file.
-  func read(atMost countMax: Int) throws(TargetError) -> Bytes {
-    var bytes = Bytes(repeating: 0, count: countMax)
-    let count = try call("read") { Glibc.read($0, &bytes, countMax) }
-    bytes.removeLast(countMax - count)
-    return bytes
+  func read(atMost count: Int) throws(TargetError) -> Bytes {
+    try use { (file) throws(SystemCallError) in try file.read(count) }
   }
 
   func write(_ bytes: Bytes) throws(TargetError) {
-    _ = try call("write") { WholeFile.write(bytes, toDescriptor: $0) ? 0 : -1 }
+    try use { (file) throws(SystemCallError) in try file.write(bytes) }
   }
 
-  func sync() throws(TargetError) { _ = try call("fsync") { Int(fsync($0)) } }
+  func sync() throws(TargetError) { try use { (file) throws(SystemCallError) in try file.sync() } }
 
   /// Waits at most a second, because it also runs while a member stops.
   func close(deleting: Bool) {
     try? Cancellation().run(timeout: .seconds(1)) { [self] in
-      descriptor.withLock { descriptor in
-        Glibc.close(descriptor)
-        descriptor = -1
-      }
-      if deleting { unlink(path) }
+      file.withLock { $0 = nil }
+      if deleting { try? FileSystem.remove(path) }
     }
   }
 
-  private func call(_ name: String, _ body: (Int32) -> Int) throws(TargetError) -> Int {
-    try descriptor.withLock { descriptor throws(TargetError) in
-      while true {
-        let result = body(descriptor)
-        if result >= 0 { return result }
-        guard errno == EINTR else { throw TargetError(call: name, path) }
-      }
+  private func use<Value: Sendable>(
+    _ body: (borrowing File) throws(SystemCallError) -> Value
+  ) throws(TargetError) -> Value {
+    try file.withLock { (file) throws(TargetError) in
+      guard file != nil else { throw .closed(path) }
+      do throws(SystemCallError) { return try body(file!) } catch { throw TargetError(error) }
     }
   }
 }
 
 extension TargetError {
   /// - Parameter kind: nil derives the kind from the error number.
-  init(call: String, _ path: String, errno code: Int32 = errno, kind: Kind? = nil) {
+  init(_ error: SystemCallError, kind: Kind? = nil) {
     let derived: Kind =
-      switch code {
-      case _ where FileFailure(errno: code) == .noRoom: .full
+      switch error.errno {
+      case _ where FileFailure(errno: error.errno) == .noRoom: .full
       case EACCES, EPERM, EROFS, ENOTDIR, EISDIR, EEXIST, ELOOP, ENAMETOOLONG: .refused
       default: .unreachable
       }
-    self.init(kind ?? derived, "\(call) \(path): \(SystemText.error(code))")
+    self.init(kind ?? derived, "\(error)")
   }
-
-  init(_ error: SystemCallError) { self.init(call: error.call, error.subject, errno: error.errno) }
 }

@@ -1,23 +1,25 @@
-// How wide text is on a terminal.
-
-enum TerminalText {
-  /// The columns that a character takes. Combining marks take none, those of East Asian scripts and
-  /// emoji two.
-  static func width(_ scalar: Unicode.Scalar) -> Int {
+/// How wide text is on a terminal.
+public enum TerminalText {
+  /// Combining marks take no column, and East Asian scripts and emoji take two (UAX #11).
+  /// wcwidth(3) would need a UTF-8 locale, which containers lack.
+  private static func width(_ scalar: Unicode.Scalar) -> Int {
     switch scalar.value {
-    case 0x300...0x36f, 0x200b...0x200f, 0xfe00...0xfe0f: 0
+    case 0..<0x300: 1
+    case _ where [.nonspacingMark, .format].contains(scalar.properties.generalCategory): 0
     case 0x1100...0x115f, 0x2e80...0xa4cf, 0xac00...0xd7a3, 0xf900...0xfaff, 0xfe30...0xfe6f,
-      0xff00...0xff60, 0xffe0...0xffe6, 0x1f300...0x1faff, 0x20000...0x3fffd:
+      0xff00...0xff60, 0xffe0...0xffe6, 0x20000...0x3fffd:
       2
-    default: 1
+    default: scalar.properties.isEmojiPresentation ? 2 : 1
     }
   }
 
-  static func width(_ text: String) -> Int { text.unicodeScalars.reduce(0) { $0 + width($1) } }
+  public static func width(_ text: String) -> Int {
+    text.unicodeScalars.reduce(0) { $0 + width($1) }
+  }
 
   /// The beginning of a line that fits into `columns`, with an ellipsis if something is missing. Colours in
   /// it take no room, and end with the line.
-  static func cut(_ line: String, to columns: Int) -> String {
+  public static func cut(_ line: String, to columns: Int) -> String {
     var whole = ""
     var isColour = false
     var hasColours = false
