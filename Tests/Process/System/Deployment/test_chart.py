@@ -62,17 +62,6 @@ def test_the_production_values_match_the_packaged_settings(render):
     assert resources["StatefulSet/apus"]["spec"]["replicas"] == 3 and "PrometheusRule/apus" in resources
 
 
-def test_the_values_of_chart_0_1_0_give_the_defaults(render):
-    """With --reuse-values, Helm does not add the defaults of newer values. Setting a value to null removes it."""
-    existing = {"issuer": "existing"}
-    old = dict.fromkeys(["forceRollout", "dnsCacheSeconds", "extraEnv", "extraVolumes", "extraVolumeMounts", "networkPolicy"]) | {
-        "tls": existing | {"clientIssuerRef": None, "peerIssuerRef": None}, "auth": {"disabledInCluster": None},
-        "monitoring": {"job": None, "dashboard": None}}
-    resources = render(old)
-    assert resources == render({"tls": existing})
-    assert pod(resources)["spec"]["containers"][0]["readinessProbe"]["initialDelaySeconds"] > 30
-
-
 def test_a_new_token_replaces_that_of_the_chart(render):
     assert variables(render({}))["ETCD_INITIAL_CLUSTER_TOKEN"] == "apus-headless.space.svc.cluster.local"
     resources = render({"flags": {"initial-cluster-token": "second"}})

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 from kit import PROGRAMS, ROOT, Cluster, Writer, until
 
-RELEASED = "eefae7965719cb4500bd5a64d0f73f3d3e3c4a96"  # 0.6.0
+RELEASED = "e0cf6b6953acbed5107399577098d26b919b308f"  # 0.7.0
 # Stored in the LMDB file, in a packed value file, and in a WAL segment.
 SIZES = (10, 2_000, 20_000)
 

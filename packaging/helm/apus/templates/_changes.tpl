@@ -82,13 +82,7 @@ in `helm template`, lookup finds nothing.
 
 {{- define "apus.checkIssuer" -}}
 {{- $issuer := include "apus.issuer" .root -}}
-{{- $old := dig "metadata" "annotations" "apus/issuer" "" .old -}}
-{{- if not $old -}}
-  {{- /* Chart 0.1.0 did not record the issuer, but the Secret of the peers' CA shows it. */ -}}
-  {{- $notes := lookup "v1" "Secret" .old.metadata.namespace (print .old.metadata.name "-peer-ca") | dig "metadata" "annotations" dict -}}
-  {{- $old = eq (get $notes "meta.helm.sh/release-name") .root.Release.Name | ternary "helm" "existing" -}}
-  {{- if eq (get $notes "cert-manager.io/issuer-name") (print .old.metadata.name "-self-signed") }}{{ $old = "cert-manager" }}{{ end -}}
-{{- end -}}
+{{- $old := dig "metadata" "annotations" "apus/issuer" $issuer .old -}}
 {{- if and .wasRunning .old.status.readyReplicas (ne $old $issuer) -}}
   {{- fail "another issuer replaces the CAs, which running members and clients would reject; first upgrade with maintenance=true alone, and see docs/deploy/helm.md#change-values" -}}
 {{- end -}}

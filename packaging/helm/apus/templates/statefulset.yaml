@@ -4,8 +4,6 @@
 {{- $selector := include "apus.selector" . | fromYaml }}
 {{- $files := include "apus.files" . | fromYaml }}
 {{- $annotations := .Values.auth.enabled | ternary (dict "apus/auth-file" (include "apus.authFile" .)) dict }}
-{{- /* After --reuse-values, the values that an earlier chart did not have are absent. */}}
-{{- $dnsCache := hasKey .Values "dnsCacheSeconds" | ternary .Values.dnsCacheSeconds 30 }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -99,7 +97,7 @@ spec:
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
             # Peers reach a new pod only when its old address has left the DNS caches.
-            initialDelaySeconds: {{ add $dnsCache 5 }}
+            initialDelaySeconds: {{ add .Values.dnsCacheSeconds 5 }}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
@@ -113,7 +111,7 @@ spec:
                   - before-stop
                   - {{ include "apus.domain" . }}
                   - {{ $name }}-ready.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
-                  - {{ quote $dnsCache }}
+                  - {{ quote .Values.dnsCacheSeconds }}
           {{- end }}
           env:
             {{- include "apus.environment" . | nindent 12 }}
