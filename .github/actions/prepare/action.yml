@@ -7,7 +7,7 @@ runs:
     - shell: bash
       run: |
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
-        scripts/install-packages bzip2 curl iproute2 python3 python3-venv
+        scripts/support/install-packages bzip2 curl iproute2 python3 python3-venv
     - uses: mamba-org/setup-micromamba@v2
       with:
         micromamba-binary-path: /usr/local/bin/micromamba

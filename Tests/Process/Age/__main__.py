@@ -83,7 +83,7 @@ def keeping_logs(cluster):
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="scripts/soak", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/test age --full", description=__doc__)
     parser.add_argument("--rounds", type=int, default=720, help="(default: %(default)s)")
     parser.add_argument("--scrapes", type=int, default=240, help="of the first member in each round (default: %(default)s)")
     parser.add_argument("--real-minutes", type=float, help="use the real clock, and spread the rounds over this time")

@@ -1,4 +1,4 @@
-"""The command behind scripts/faults."""
+"""The command behind scripts/test faults --full."""
 
 import argparse
 import sys
@@ -12,7 +12,7 @@ from .run import Result, run, table
 def main():
     listing = "\n".join(f"  {each.name:<18} {each.about}" for each in scenarios.ALL.values())
     parser = argparse.ArgumentParser(
-        prog="scripts/faults", formatter_class=argparse.RawDescriptionHelpFormatter,
+        prog="scripts/test faults --full", formatter_class=argparse.RawDescriptionHelpFormatter,
         description="Breaks processes, links and disks of a cluster under load, records what its clients saw, "
                     "and checks that nothing acknowledged was lost, nothing stale read and no event missed.",
         epilog=f"scenarios:\n{listing}\n\nThe program under test is .build/release/apus, or the one in the "

@@ -1,4 +1,4 @@
-"""A minute of faults on real processes. The long runs are scripts/faults."""
+"""A minute of faults on real processes. The long runs are scripts/test faults --full."""
 
 
 import pytest

@@ -12,7 +12,7 @@ from .place import draw
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="scripts/places", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/test places --full", description=__doc__)
     parser.add_argument("--seeds", type=seeds, nargs="+", required=True, metavar="FIRST[..LAST]", help="the places to run")
     parser.add_argument("--list", action="store_true", help="print the places without running them")
     parser.add_argument("--verbose", action="store_true", help="print the results of all clients")

@@ -1,4 +1,4 @@
-"""A few short places. `scripts/places --list --seeds N` describes one."""
+"""A few short places. `scripts/test places --full --list --seeds N` describes one."""
 
 import pytest
 

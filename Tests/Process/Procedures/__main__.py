@@ -31,7 +31,7 @@ def compare(name: str, plan: str, reference: str, timeout: float) -> tuple[str, 
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="scripts/procedures", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/test procedures --full", description=__doc__)
     parser.add_argument("plans", nargs="*", metavar="PLAN", help="a name, or steps such as 'found:size=2 force restart'")
     parser.add_argument("--list", action="store_true", help="print the procedures, their options and the named plans")
     parser.add_argument("--seeds", type=seeds, default=(), metavar="FIRST..LAST", help="run these random plans")

@@ -85,7 +85,7 @@ def judge(plan: str, run: Callable[[str], Outcome], reference: str = "etcd35") -
     try:
         contest = Contest(run, failures, wrong, reference)
     except Crashed as error:
-        return ONLY_ETCD, f"  scripts/procedures '{plan}'\n  {error}\n"
+        return ONLY_ETCD, f"  scripts/test procedures --full '{plan}'\n  {error}\n"
     if not contest.etcd and not contest.apus:
         return BOTH, ""
     failed = [(etcd, apus) for etcd, apus in contest.outcomes if apus.failure]
@@ -97,4 +97,4 @@ def judge(plan: str, run: Callable[[str], Outcome], reference: str = "etcd35") -
 
 
 def report(plan: str, etcd: Outcome, apus: Outcome) -> str:
-    return f"  scripts/procedures '{plan}'\n  etcd: {etcd}\n  Apus: {apus}\n{apus.logs}"
+    return f"  scripts/test procedures --full '{plan}'\n  etcd: {etcd}\n  Apus: {apus}\n{apus.logs}"

@@ -35,7 +35,7 @@ def pytest(path: str, marks: str, keywords: str = "") -> str:
 
 
 def builds() -> Iterator[Part]:
-    yield Part("build.packages", "scripts/build --packages && scripts/unpack-programs "
+    yield Part("build.packages", "scripts/build --packages && scripts/support/unpack-programs "
                "etcd openssl bindfs mkfs.btrfs nghttp curl ip jq runc umoci chromium haproxy nft prometheus promtool", 1, ALONE)
     if os.environ.get("APUS_BUILD"):
         yield Part("build.programs", '"$APUS_BUILD/apus" --version', 0, ALONE)
@@ -45,8 +45,8 @@ def builds() -> Iterator[Part]:
 
 
 def soaks() -> Iterator[Part]:
-    yield check("soak.month", "scripts/soak", 55)
-    yield check("soak.hour", "scripts/soak --real-minutes 60 --rounds 120 --scrapes 2", 62, LIGHT)
+    yield check("soak.month", "scripts/test age --full", 55)
+    yield check("soak.hour", "scripts/test age --full --real-minutes 60 --rounds 120 --scrapes 2", 62, LIGHT)
 
 
 def extended() -> Iterator[Part]:
@@ -78,8 +78,8 @@ def production(seed: int) -> Iterator[Part]:
 
 
 def seeded(seed: int) -> Iterator[Part]:
-    yield check("seeds.places", f"scripts/places --jobs 2 --seeds {seed}..{seed + PLACES - 1}", PLACES / 4, ALONE)
-    yield check("seeds.procedures", f"scripts/procedures --jobs 2 --seeds {seed}..{seed + PROCEDURES - 1}", PROCEDURES / 5)
+    yield check("seeds.places", f"scripts/test places --full --jobs 2 --seeds {seed}..{seed + PLACES - 1}", PLACES / 4, ALONE)
+    yield check("seeds.procedures", f"scripts/test procedures --full --jobs 2 --seeds {seed}..{seed + PROCEDURES - 1}", PROCEDURES / 5)
     yield check("seeds.conformance", f"APUS_SEEDS={seed} APUS_STEPS=20000 " + pytest("Conformance", "not extended", "random"), 5)
     models = pytest("System", "not extended", "test_mixed_random or test_mixed_encodings or test_launcher_model")
     yield check("seeds.system", f"APUS_SEED={seed} APUS_SEEDS={seed} {models}", 4, LIGHT)
@@ -88,13 +88,13 @@ def seeded(seed: int) -> Iterator[Part]:
 
 def others() -> Iterator[Part]:
     # Of its thousands of clusters, the sweep itself keeps the logs of those that fail.
-    yield check("extended.sweep", "APUS_LOGS= scripts/sweep", 23, 2)
+    yield check("extended.sweep", "APUS_LOGS= scripts/test sweep --full", 23, 2)
     # CI has no etcd 3.6 or 3.7, and may lack the file systems for these two files (kit/skips.py).
     skipped = pytest("", "not extended and not alone", " or ".join(["test_store_files.py", "test_mending.py", *RELEASES]))
     yield check("extended.skipped", skipped if RELEASES else f"echo 'SKIPPED etcd 3.6 and 3.7: set APUS_ETCD'; {skipped}", 8, LIGHT)
     yield check("extended.idle", "APUS_IDLE=10000 " + pytest("System", "not extended", "test_idle_connections"), 1)
     yield check("proxy", "APUS_THROUGH_PROXY=1 " + pytest("Conformance", "not extended"), 3)
-    yield check("procedures", "scripts/procedures --jobs 2", 3)
+    yield check("procedures", "scripts/test procedures --full --jobs 2", 3)
 
 
 def simulations(seed: int) -> Iterator[Part]:
@@ -114,7 +114,7 @@ def faults(seed: int) -> Iterator[Part]:
             name, options = f"matrix.{scenario}.{members}", f" --members {members}"
         else:
             name, options = scenario, ""
-        command = f'scripts/faults {scenario}{options} --seconds {seconds} --profile --seed {seed} --keep "$APUS_LOGS"'
+        command = f'scripts/test faults --full {scenario}{options} --seconds {seconds} --profile --seed {seed} --keep "$APUS_LOGS"'
         # On shared cores, five members recover too slowly between power cuts for the run to prove anything.
         weight = ALONE if (scenario, members) == ("power-cut-all", 5) else 1
         # Starting, healing and checking take about 10 s.

@@ -15,7 +15,7 @@ from .stories import STORIES
 
 
 def parse_arguments():
-    parser = argparse.ArgumentParser(prog="scripts/sweep", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/test sweep --full", description=__doc__)
     parser.add_argument("stories", nargs="*", default=list(STORIES), metavar="STORY", help=f"default: {', '.join(STORIES)}")
     parser.add_argument("--list", action="store_true", help="print the places without failing them")
     parser.add_argument("--match", type=re.compile, default="", metavar="PATTERN", help="only places whose line in the list matches")

@@ -38,7 +38,7 @@ class Runs(contextlib.ExitStack):
             return RIGHT if self._run(mode, place) else NOT_REACHED, ""
         except Wrong as error:
             return WRONG, (f"WRONG: {self.name}, {mode}: {place}\n{error}\n"
-                           f"  repeat: scripts/sweep {self.name} --modes {mode} --depth {self.depth} --match {place.id}\n")
+                           f"  repeat: scripts/test sweep --full {self.name} --modes {mode} --depth {self.depth} --match {place.id}\n")
 
     def _prepare(self):
         story = STORIES[self.name](self.is_limited)

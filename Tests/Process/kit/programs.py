@@ -8,7 +8,7 @@ import pytest
 
 from .paths import ROOT
 
-INSTALLER = ROOT / "scripts" / "install-programs"
+INSTALLER = ROOT / "scripts" / "support" / "install-programs"
 PACKAGES = {
     "actionlint": "actionlint",
     "coredns": "coredns",

@@ -134,7 +134,7 @@ def test_a_promoted_learner_serves_at_once(api):
 
 @pytest.mark.extended
 def test_frames_of_ended_streams_do_not_end_the_connection_with_a_newer_nghttp2():
-    programs = subprocess.check_output([ROOT / "scripts" / "install-programs", "libnghttp2"], text=True).strip()
+    programs = subprocess.check_output([ROOT / "scripts" / "support" / "install-programs", "libnghttp2"], text=True).strip()
     library = (ROOT / programs).with_name("lib") / "libnghttp2.so.14"
     assert library.exists()
     cluster = Cluster(["apus"])

@@ -17,7 +17,7 @@ def install_libraries(folder, stand_ins):
     for name, text in stand_ins.items():
         (folder / name).write_text(f"#!/bin/sh\n{text}\n")
         (folder / name).chmod(0o755)
-    return subprocess.run([ROOT / "scripts/install-libraries"], env={"PATH": str(folder)}, capture_output=True, text=True, check=False)
+    return subprocess.run([ROOT / "scripts/support/install-libraries"], env={"PATH": str(folder)}, capture_output=True, text=True, check=False)
 
 
 def test_a_host_with_all_libraries_needs_no_package_manager(tmp_path):

@@ -30,7 +30,7 @@ def test_kill_leader_under_load(api):
             each.start()
             each.wait_for(500, 20)
         leader.kill()
-        # How soon is counted in ticks by ElectionTests, and measured by `scripts/faults --measure`.
+        # How soon is counted in ticks by ElectionTests, and measured by `scripts/test faults --full --measure`.
         for each in writers:
             each.wait_for(500, 20)
         leader.start()

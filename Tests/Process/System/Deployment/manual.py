@@ -142,7 +142,7 @@ def faults(root):
     pages = [*root.glob("*.md"), *root.glob("docs/**/*.md"), *root.glob("Sources/**/*.md")]
     for page in pages:
         yield from faults_of_page(root, page)
-    for pattern in ("*.conf", "*.swift", "Sources/**/*", "Tests/**/*.py", "Tests/**/*.swift", "Benchmarks/*", "packaging/**/*", "scripts/*"):
+    for pattern in ("*.conf", "*.swift", "Sources/**/*", "Tests/**/*.py", "Tests/**/*.swift", "Benchmarks/*", "packaging/**/*", "scripts/**/*"):
         for file in root.glob(pattern):
             if file.is_file():
                 yield from faults_of_source(root, file)

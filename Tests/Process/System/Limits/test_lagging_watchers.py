@@ -74,7 +74,7 @@ def test_a_small_response_passes_a_list_on_its_connection(api, filled):
 @pytest.mark.extended
 def test_it_also_passes_with_an_nghttp2_that_has_no_priority_tree(api, filled):
     member = filled[0]
-    programs = subprocess.check_output([ROOT / "scripts" / "install-programs", "libnghttp2"], text=True).strip()
+    programs = subprocess.check_output([ROOT / "scripts" / "support" / "install-programs", "libnghttp2"], text=True).strip()
     member.kill()
     member.environment["LD_PRELOAD"] = library = f"{programs.removesuffix('/bin')}/lib/libnghttp2.so.14"
     assert (ROOT / library).exists()
