@@ -12,13 +12,15 @@ import sys
 import time
 
 from .checkout import CHECKOUT, PROGRAMS
+from .slips import SYNC
 from .switch import FOLDER, NONE, Switch
 
 UNIT_TESTS = [str(PROGRAMS / "ApusPackageTests.xctest"), "--testing-library", "swift-testing"]
 PYTEST = [sys.executable, "-m", "pytest", "-m", "not extended and not alone", "-c", "Tests/Process/pytest.ini", "--rootdir", "."]
 PROCESS_TESTS = [f"Tests/Process/{path}" for path in (
-    "Sweep", "System/Access", "System/Backup", "System/Storage", "System/TLS", "System/Tools/test_apusutl.py",
-    "System/Migration/test_directory_plans.py", "System/Migration/test_takeover.py")]
+    "Sweep", "Mutants/stories.py", "System/Access", "System/Backup", "System/Storage", "System/TLS", "System/Tools/test_apusutl.py",
+    "System/Migration/test_directory_plans.py", "System/Migration/test_takeover.py", "System/Migration/test_way_back.py",
+    "System/Cluster/test_last_copy.py")]
 ENVIRONMENT = os.environ | {"APUS_BUILD": str(PROGRAMS), "APUS_SLIPS": str(FOLDER)}
 
 
@@ -93,6 +95,9 @@ def catcher(number: int, name: str, tests: list[Test], seconds: float) -> str | 
         # A test that reaches much of the slip's file in little time is probably about that file.
         ranked = sorted((test for test in tests if test.is_unit == is_unit),
                         key=lambda test: -sum(other.startswith(prefix) for other in test.reached) ** 3 / (test.seconds + 1))
+        if f": {SYNC}: " in name:
+            # Few other tests can see a missing sync.
+            ranked.sort(key=lambda test: not re.search("/Sweep/|/stories.py", test.name))
         chosen, left = list[Test](), seconds
         for test in ranked:
             if left > 0 and (test.seconds <= left or not chosen):

@@ -7,10 +7,15 @@ import dataclasses
 import mmap
 import posixpath
 import re
+from collections.abc import Iterator
 
 ACKNOWLEDGED, DONE, ENDED = "acknowledged", "done", "ended"
 STORE = re.compile(r"/store\.lmdb$")
 WAL = re.compile(r"\.wal$")
+# An update appends pages to the export for etcd, and then overwrites its two meta pages.
+EXPORT, EXPORT_METAS = re.compile(r"(?<!restore\.tmp)/member/snap/db$"), (0, 4096)
+# LMDB rewrites the meta pages of a copy, which does not bring back the other pages of a failed sync.
+COPY = re.compile(r"/store\.lmdb\.tmp$")
 # A restore may delete what it is building at any time.
 UNFINISHED = re.compile(r"/restore\.tmp\b")
 
@@ -23,6 +28,20 @@ EXCEPTIONS = [
     ("link content", r"/wal/[^/]+\.wal$", "The store links a segment that is still written, and refers only to its synced part."),
     ("done name", r"/wal/\d+\.tmp$", "The spare segment is empty, and the next start makes another."),
 ]
+
+# The next step relies on these calls, so a sync that some later step makes would come too late.
+# An event, a pattern of its path, and what the thread syncs before it makes another kind of call.
+URGENT = [
+    ("rename", r"", "folder"),
+    ("rename", r"/store/damaged[^/]*/|\.obsolete|/member\.[^/]+$", "source folder"),
+    ("link", r"/store/", "folder"),
+    ("link", r"/store/values-", "file"),
+    ("create", r"/diverged$", "folder"),
+    ("delete", r"/(diverged|joining|etcd-db\.json|snap/db)$", "folder"),
+    ("write", r"\.segment$", "file"),
+]
+# Nothing relies on these at once.
+SCRATCH = r"/repairs\.json$|/apus-replay-|/restore\.tmp\b"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -85,9 +104,11 @@ class Disk:
                 change = Change(change.thread, "commit")
         elif WAL.search(path):
             self.last_segment = path
+        elif EXPORT.search(path) and offset in EXPORT_METAS and path in self.contents:
+            self._demand("export", "a meta page of the export is written", {path: change}, {})
         self.unsynced.setdefault(path, set()).add(offset)
         # A write behind the lost bytes does not bring them back. LMDB abandons the pages of a failed commit.
-        if self.lost.get(path) and offset > min(self.lost[path]) and not STORE.search(path):
+        if self.lost.get(path) and (offset > min(self.lost[path]) or COPY.search(path)) and not STORE.search(path):
             change = Change(change.thread, "failed-sync")
         else:
             self.lost.pop(path, None)
@@ -134,11 +155,35 @@ class Disk:
 
 def violations(trace: str) -> list[str]:
     disk = Disk()
+    for call in calls(trace):
+        disk.follow(*call)
+    return list(dict.fromkeys(disk.violations))
+
+
+def late_syncs(trace: str) -> list[str]:
+    """Only for a run without a fault, because a thread that has failed cleans up instead."""
+    owed: dict[str, dict[str, tuple[str, str]]] = {}
+    found = []
+    for thread, event, path, detail in calls(trace):
+        due = owed.setdefault(thread, {})
+        if event == "sync":
+            due.pop(path, None)
+            continue
+        for unsynced, (cause, subject) in list(due.items()):
+            if cause != event:
+                found.append(f"the {cause} of {subject} is followed by the {event} of {path}, but {unsynced} is not synced")
+                del due[unsynced]
+        targets = {"file": path, "folder": posixpath.dirname(path), "source folder": posixpath.dirname(detail)}
+        if not re.search(SCRATCH, path):
+            due.update({targets[what]: (event, path) for cause, pattern, what in URGENT if cause == event and re.search(pattern, path)})
+    return found
+
+
+def calls(trace: str) -> Iterator[tuple[str, str, str, str]]:
     for line in trace.splitlines():
         thread, event, path, detail = line.split("\t")
         if not path.endswith(" (deleted)"):
-            disk.follow(thread, event, normal(path), normal(detail) if event in ("rename", "link") else detail)
-    return list(dict.fromkeys(disk.violations))
+            yield thread, event, normal(path), normal(detail) if event in ("rename", "link") else detail
 
 
 def normal(path: str) -> str:

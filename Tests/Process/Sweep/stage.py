@@ -57,7 +57,8 @@ class Stage:
             yield
         finally:
             self.member.environment, self.mode = before, None
-        found = durability.violations(self.trace.read_text())
+        trace = self.trace.read_text()
+        found = durability.violations(trace) + ([] if place else durability.late_syncs(trace))
         assert not found, "; ".join(found[:20])
 
     @contextlib.contextmanager

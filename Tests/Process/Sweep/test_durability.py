@@ -26,6 +26,11 @@ def test_a_sync_that_is_taken_out_of_a_run(story, path, replacement, finding, mo
     assert any(finding in each for each in violations(spoilt))
 
 
+@pytest.mark.parametrize("calls, is_late", [(["sync\t/store", "delete\t/other"], False), (["delete\t/other", "sync\t/store"], True)])
+def test_the_sync_of_a_later_step_does_not_count_for_a_mark(calls, is_late):
+    assert bool(durability.late_syncs("".join(f"1\t{call}\t\n" for call in ["create\t/store/diverged", *calls]))) == is_late
+
+
 @pytest.mark.parametrize("offset, is_lost", [(0, False), (100, True)])
 def test_only_writing_the_same_bytes_again_makes_up_for_a_failed_sync(offset, is_lost):
     calls = [("write", 0), ("failed-sync", ""), ("write", offset), ("sync", ""), ("done", "")]

@@ -30,6 +30,13 @@ def test_a_forced_start_can_be_repeated_if_only_its_store_was_written():
     assert counts[RIGHT] and not counts[WRONG]
 
 
+def test_a_snapshot_is_not_installed_after_a_failed_sync_of_a_slice():
+    with Runs("install", depth=3) as runs:
+        first = next(place for place in runs.find_places() if place.call == "fdatasync" and place.path.endswith("/store.lmdb.tmp"))
+        verdict, text = runs.judge("once", first)
+    assert verdict != WRONG, text
+
+
 @pytest.mark.parametrize("story", ["save", "offline-save", "export", "defrag", "snapshot-restore"])
 def test_no_tool_reports_success_after_a_failed_sync(story):
     with Runs(story, depth=2) as runs:

@@ -36,6 +36,15 @@ final class FileSystemTests {
     #expect(FileSystem.mayHaveOtherName(path) && !FileSystem.mayHaveOtherName(file))
   }
 
+  @Test func aFileDoesNotPassForADirectory() throws {
+    let error = #expect(throws: SystemCallError.self) { try DurableDirectory.make(self.file) }
+    #expect(error?.errno == EEXIST)
+    let missing = #expect(throws: SystemCallError.self) {
+      try DurableDirectory.syncName(of: self.folder + "/a/b")
+    }
+    #expect(missing?.errno == ENOENT)
+  }
+
   @Test func aRenameReplacesOnlyOnRequest() throws {
     let (other, dangling) = (folder + "/other", folder + "/dangling")
     try WholeFile.write([2], to: other)

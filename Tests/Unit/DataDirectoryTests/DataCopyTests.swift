@@ -43,4 +43,13 @@ import Testing
     #expect(!copy(hasWAL: false).isRedundant(beside: leader(after: 6, isForced: true), of: 9))
     #expect(!copy(hasWAL: false, hasStore: false).isRedundant(beside: leader(after: 6), of: 9))
   }
+
+  @Test func filesWithoutAnyWriteAreRedundantBesideAnyCluster() {
+    let wal = WALRecovered(
+      metadata: WALMetadata(nodeID: 1, clusterID: 9), hardState: HardState(term: 1, commit: 1),
+      snapshot: SnapshotMetadata(), entries: [Entry(term: 1, index: 1)])
+    let copy = DataCopy(store: Lineage(), storeOwner: nil, members: [], wal: wal, isWALWhole: true)
+    #expect(copy.coverage(by: leader(after: 6), of: 8) == .complete)
+    #expect(copy.isRedundant(beside: leader(after: 6), of: 8))
+  }
 }

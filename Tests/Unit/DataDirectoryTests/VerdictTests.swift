@@ -157,6 +157,7 @@ import Testing
     #expect(continued == .etcd)
     #expect(imported { $0.database = nil } == .own)
     #expect(imported { $0.database = .init(index: 0, hasKeys: false) } == .own)
+    #expect(imported { $0.database?.origin = .export } == .own)
     #expect(imported { $0.database?.comparison = .contradicts } == .etcd)
     #expect(imported { $0.database = .init(index: 5) } == .refused(.twoStores))
     #expect(imported { $0.store?.members = [4] } == .refused(.twoStores))
@@ -189,8 +190,76 @@ import Testing
     }
   }
 
+  @Test func aDatabaseIsContinuedOnlyIfItIsIntactAndWithinOneWAL() {
+    func alone(_ change: (inout Survey) -> Void) -> Verdict {
+      verdict {
+        ($0.store, $0.database) = (nil, .init(index: 10))
+        change(&$0)
+      }
+    }
+    #expect(alone { _ in } == .etcd)
+    #expect(alone { $0.database?.damage = "a bad page" } == .refused(.etcdStoreUnreadable))
+    #expect(alone { $0.database?.refusal = "too new" } == .refused(.databaseUnsupported))
+    #expect(alone { $0.wal?.isSpliced = true } == .refused(.etcdStoreMismatch))
+    #expect(alone { $0.database?.hasFoundingSnapshot = true } == .etcd, "nothing is replayed")
+  }
+
+  @Test func aDamagedDatabaseThatEtcdHasContinuedYieldsOnlyToASoundStore() {
+    var refuted = survey
+    (refuted.etcdWAL, refuted.isMaintained) = (survey.wal, true)
+    refuted.database = .init(index: 10, origin: .continued, comparison: .lacks)
+    #expect(refuted.isDatabaseRefuted && Verdict(refuted, mayRebuild: true) == .own)
+    let changes: [(inout Survey) -> Void] = [
+      { $0.database?.comparison = .unknown }, { $0.database?.hasMisledClients = true },
+      { $0.database?.refusal = "too new" }, { $0.store?.tie = nil },
+      { $0.store?.hasLostRecords = true }, { $0.hasDiverged = true },
+    ]
+    for change in changes {
+      var survey = refuted
+      change(&survey)
+      #expect(!survey.isDatabaseRefuted && Verdict(survey, mayRebuild: true) != .own)
+    }
+    for origin in Survey.Database.Origin.allCases where origin != .continued {
+      refuted.database?.origin = origin
+      #expect(!refuted.isDatabaseRefuted)
+    }
+  }
+
+  @Test func aDatabaseIsALeftoverOnlyIfItCannotHoldMore() {
+    #expect(verdict { $0.database = .init(index: 5, origin: .export) } == .own)
+    #expect(verdict { $0.database = .init(damage: "a bad page") } == .own)
+    #expect(verdict { ($0.store, $0.database) = (.init(), .init(hasKeys: false)) } == .own)
+    let changes: [(inout Survey) -> Void] = [
+      { $0.database?.index = 11 }, { $0.wal?.isSpliced = true },
+      { $0.store = .init(index: 11, term: 2, members: [1, 2, 3]) },
+    ]
+    for change in changes {
+      let doubtful = verdict {
+        $0.database = .init(index: 10)
+        change(&$0)
+      }
+      #expect(doubtful == .refused(.twoStores))
+    }
+  }
+
+  @Test func withoutAWALToolsReadTheNewerBase() {
+    func readsDatabase(_ refusal: Verdict.Refusal = .walMissing, _ change: (inout Survey) -> Void)
+      -> Bool
+    {
+      var survey = Survey(store: self.survey.store, database: .init(index: 8, origin: .continued))
+      change(&survey)
+      return Verdict.refused(refusal).choosesDatabase(survey)
+    }
+    #expect(!readsDatabase { _ in })
+    #expect(!readsDatabase { $0.database = .init(index: 9) })
+    #expect(readsDatabase { $0.database?.index = 9 })
+    #expect(readsDatabase { ($0.store, $0.database) = (.init(), .init(index: 3)) })
+    #expect(readsDatabase(.databaseUnsupported) { _ in })
+  }
+
   @Test(arguments: [nil, UInt64.max]) func aTieSurvivesEncoding(origin: UInt64?) {
     let tie = WALTie(owner: Self.owner, run: 1 << 63, origin: origin)
+    #expect(WALTie(decoding: Bytes(tie.encoded.prefix(16))) == nil)
     #expect(WALTie(decoding: tie.encoded) == tie)
   }
 }

@@ -37,4 +37,13 @@ import Testing
     policy.walCheckedAt = .zero
     #expect(policy.departure(isLeader: false, now: .zero) == .leave(.values))
   }
+
+  @Test func nothingIsMendedIfRepairsAreOffOrNothingIsDamaged() {
+    for isOn in [false, true] {
+      var policy = DamagePolicy(mayMend: isOn, electionTimeout: .seconds(1))
+      policy.hasDamagedValues = !isOn
+      let begins = policy.beginsMending(now: .zero)
+      #expect(!begins)
+    }
+  }
 }

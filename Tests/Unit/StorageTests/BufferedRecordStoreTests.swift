@@ -22,6 +22,24 @@ import Testing
     return records
   }
 
+  @Test func aBufferFindsExactlyItsOwnRevisions() {
+    let held = [
+      Revision(main: 3, sub: 1), Revision(main: 3, sub: 2), Revision(main: 5),
+      Revision(main: 6, sub: 1),
+    ]
+    var buffer = WriteBuffer()
+    for (position, revision) in held.enumerated() {
+      buffer.append(revision, isTombstone: false, [UInt8(position)])
+    }
+    for main: Int64 in 1...8 {
+      for sub: Int64 in 0...5 {
+        let revision = Revision(main: main, sub: sub)
+        let found = buffer.withRecord(at: revision) { Int($0[0]) }
+        #expect(found == held.firstIndex(of: revision))
+      }
+    }
+  }
+
   /// Random appends, removals, seals, commits and defragmentations against a sorted array.
   @Test(arguments: 1...6) func agreesWithModel(seed: Int) throws {
     var generator = SeededGenerator(seed: UInt64(seed))

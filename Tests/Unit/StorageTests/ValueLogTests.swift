@@ -356,6 +356,17 @@ private final class Fixture {
     #expect(throws: BackendError.self) { try store.backend.firstUncopiedRevision() }
   }
 
+  /// Only the odd revisions have a lease, which the store does not know any more.
+  @Test(arguments: [2, 3] as [Int64]) func aKeyThatIsTakenBackGetsItsLeaseAgain(revision: Int64)
+    throws
+  {
+    let store = try Fixture()
+    try store.put(4, bytes: 10)
+    _ = try store.backend.removeRecords(from: revision)
+    let leases = try contents(store.backend).filter { $0.bucket == .lease }.map(\.value)
+    #expect(leases == (revision == 2 ? [LeaseRecord(id: 1, ttl: 1).encoded] : []))
+  }
+
   @Test(arguments: [true, false]) func damageIsNotTakenForAnOlderCopy(isOld: Bool) throws {
     let store = try Fixture()
     try store.put(1, bytes: 1_000)

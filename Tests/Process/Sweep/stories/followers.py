@@ -50,6 +50,8 @@ class Install(Follower):
             return all(peer.log_text().count("saved snapshot") >= goal for peer, goal in goals.items())
 
         self.write(self.peers[0])
+        # With so much in its tree, the new store is synced in slices.
+        self.request(self.keys.put, self.peers[0], b"large" * 110_000, 9)
         goals = {peer: peer.log_text().count("saved snapshot") + 3 for peer in self.peers}
         until(is_left_behind, PATIENCE, "snapshots of the peers", interval=0.01)
 

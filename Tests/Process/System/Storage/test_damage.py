@@ -10,6 +10,7 @@ import pytest
 from kit import Cluster, until
 from kit.damaged_members import LONG, SHORT, apusutl, encoded, get, request
 from kit.store_files import flip, has_checksums, key_table, remove_checksums
+from Sweep.recording import check_syncs, record_file_calls
 
 
 def stop_with_keys(cluster):
@@ -140,10 +141,12 @@ def test_a_store_without_checksums_gets_them_at_the_start():
     with Cluster(("apus",)) as cluster:
         member = stop_with_keys(cluster)
         remove_checksums(member)
+        trace = record_file_calls(member)
         member.start().wait_ready()
         assert [get(member, key) for key in ("short", "long")] == [SHORT, LONG]
         member.stop()
         assert has_checksums(member)
+        check_syncs(trace)
 
 
 def test_salvage_and_dump_go_on_past_damage(tmp_path):

@@ -4,13 +4,16 @@ import pytest
 from kit import Cluster, fill_disk, until
 from kit.damaged_members import PATIENCE, RESTARTING, flip_in_wal, get, request
 from kit.store_files import flip, remove_with_summary
+from Sweep.recording import check_syncs, record_file_calls
 
 VALUES = {"key-one": "value-one", "key-two": "value-two" + "x" * 2000, "key-three": "value-three"}
 
 
 @pytest.fixture
 def filled():
-    with Cluster(flags=["--hash-check-interval=300ms"]) as cluster:
+    cluster = Cluster(flags=["--hash-check-interval=300ms"])
+    cluster.trace = record_file_calls(cluster.members[0])
+    with cluster:
         for key, value in VALUES.items():
             cluster.ctl("put", key, value, check=True)
         until(lambda: all(b"value-three" in each.store_tree.read_bytes() for each in cluster.members), PATIENCE)
@@ -68,6 +71,7 @@ def test_a_value_that_shares_its_bytes_with_the_wal_is_mended_in_both(filled):
               and member.metric("apus_repairs_total"), PATIENCE)
     for member in filled.members:
         member.kill()
+    check_syncs(filled.trace)
     wait_intact(filled.start())
 
 

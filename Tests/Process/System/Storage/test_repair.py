@@ -10,6 +10,7 @@ from kit import Cluster, until
 from kit.damaged_members import LONG, PATIENCE, RESTARTING, SHORT, encoded, flip_in_wal, get, request, stand_in
 from kit.store_files import damage as change_with_checksums
 from kit.store_files import flip_beyond_mending
+from Sweep.recording import check_syncs, record_file_calls
 
 OFTEN = ["--scrub-interval=300ms", "--hash-check-interval=300ms"]
 
@@ -96,11 +97,14 @@ def test_a_member_that_has_diverged_is_outvoted_and_writes_continue():
         member = cluster.followers()[0]
         member.stop()
         change_with_checksums(member)
+        trace = record_file_calls(member)
         member.start().wait_log("this member's data differs from the majority's", PATIENCE)
         others = [each.endpoint for each in cluster.members if each is not member]
         cluster.ctl("put", "meanwhile", "written", endpoints=others, check=True)
         wait_repaired(member)
         assert cluster.ctl("alarm", "list", check=True).stdout == ""
+        member.kill()
+        check_syncs(trace)
 
 
 def test_a_member_with_a_damaged_wal_rejoins():

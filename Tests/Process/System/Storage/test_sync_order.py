@@ -1,11 +1,13 @@
 """No put is acknowledged before a quorum has synced it: a record of writes and syncs of real members says so."""
 
+import os
 import threading
 import time
 
 from kit import Cluster, open_channel, shims, until
 from kit.load import field
 from kit.slow_syncs import SlowSyncs
+from Sweep.recording import record_file_calls
 
 PUTS, CLIENTS = 300, 4
 
@@ -79,6 +81,21 @@ def test_the_record_can_tell():
         wait_until_segments_are_ready(cluster)
         put(field(1, b"sync-order") + field(2, b"mark-000000"), timeout=20)
         assert all("mark-000000" not in durable_at(member.record) for member in cluster.members)
+
+
+def test_a_huge_value_file_is_synced_before_it_loses_its_end():
+    """A power cut could otherwise bring back its name as a snapshot, for an incomplete file."""
+    with Cluster(["apus"]) as cluster:
+        member = cluster.members[0]
+        cluster.ctl("put", "key", "x" * 2000, check=True)
+        member.stop()
+        file, = member.store_tree.parent.glob("values-*")
+        os.truncate(file, 1 << 32)
+        trace = record_file_calls(member)
+        member.start().wait_ready()
+        until(lambda: file.stat().st_size < 1 << 32, 20, "cut of the file")
+        member.stop()
+        assert [line.split("\t")[1] for line in trace.read_text().splitlines() if file.name in line] == ["sync", "write"]
 
 
 def test_a_restart_on_a_slow_disk_needs_few_syncs():

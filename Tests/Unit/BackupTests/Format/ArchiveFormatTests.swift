@@ -54,6 +54,27 @@ import Testing
     for other in others { #expect(ArchiveName(path: other) == nil, "\(other)") }
   }
 
+  @Test func aSettingsFileWithAFieldOutOfRangeIsForeign() {
+    func isOwn(_ fields: String) -> Bool {
+      let path = "\(Self.history.fullName)/settings-\(fields).info"
+      return SettingsFile(history: Self.history, path: path) != nil
+    }
+    #expect(isOwn("0001-none-5"))
+    let others = [
+      "0001-none", "1-none-5", "\(UInt32.max)-none-5", "0001-n e-5", "0001-none-\(Int64.max)",
+    ]
+    for other in others { #expect(!isOwn(other), "\(other)") }
+  }
+
+  @Test func aPointHasExactlyOneName() {
+    let point = ArchivedPoint(Self.history, Self.position(4))
+    #expect(ArchivedPoint(cluster: 0xabc, name: point.name[...]) == point)
+    let shorter = point.name.split(separator: "-").dropLast().joined(separator: "-")
+    for other in ["", shorter, point.name + "-1", point.name + "-"] {
+      #expect(ArchivedPoint(cluster: 0xabc, name: other[...]) == nil, "\(other)")
+    }
+  }
+
   // MARK: - Segments
 
   @Test func aSegmentIsReadBack() throws {
@@ -68,6 +89,16 @@ import Testing
   }
 
   /// A few bits of a Zstandard header, such as the window size, do not affect the content.
+  @Test func aFileMayArriveByteByByte() throws {
+    let decoder = ArchiveDecoder(path: "file")
+    var content: Bytes = []
+    for byte in ArchiveEncoder(path: "file").encode([1, 2, 3], isLast: true) {
+      try decoder.decode([byte]) { content += $0 }
+    }
+    try decoder.finish()
+    #expect(content == [1, 2, 3])
+  }
+
   @Test func noFlippedBitChangesTheContent() {
     let file = segment.encoded()
     for bit in 0..<file.count * 8 {

@@ -44,6 +44,23 @@ struct PreviousValueTests {
     #expect(try harness.message(Etcdserverpb_DeleteRangeResponse.self, id)?.prevKvs.count == 10)
   }
 
+  @Test func aDamagedValueFailsTheResponseButNotTheWrite() throws {
+    try harness.fill("small", 1, value: "precious")
+    harness.halfASecond()
+    let tree = URL(fileURLWithPath: harness.backend.directory + "/store.lmdb")
+    let place = try #require(Data(contentsOf: tree).range(of: Data("precious".utf8)))
+    let file = try FileHandle(forWritingTo: tree)
+    try file.seek(toOffset: UInt64(place.lowerBound))
+    try file.write(contentsOf: Data("?".utf8))
+
+    let request = Etcdserverpb_PutRequest.with("small10000", "new", prevKv: true)
+    let ids = [try harness.apply(.put, request), try harness.apply(.put, request)]
+    harness.settle()
+    #expect(harness.failure(ids[0]) == EtcdError(KVError.damagedValue))
+    let next = try harness.message(Etcdserverpb_PutResponse.self, ids[1])
+    #expect(next?.prevKv.value == Data("new".utf8))
+  }
+
   @Test func overlappingDeletesReturnEachKeyOnce() throws {
     let deletes = ["k10001", "l"].map { end in
       Etcdserverpb_RequestOp.with { $0.requestDeleteRange = delete(upTo: end) }
@@ -52,5 +69,16 @@ struct PreviousValueTests {
     harness.settle()
     let responses = try harness.message(Etcdserverpb_TxnResponse.self, id)?.responses
     #expect(responses?.map(\.responseDeleteRange.prevKvs.count) == [1, 2])
+  }
+
+  /// etcd lets a range without an end overlap a put.
+  @Test func aDeleteReturnsAKeyThatItsTransactionHasCreated() throws {
+    let operations: [Etcdserverpb_RequestOp] = [
+      .put("k2"), .with { $0.requestDeleteRange = delete(upTo: "\0") },
+    ]
+    let id = try harness.apply(.txn, Etcdserverpb_TxnRequest.when(then: operations))
+    harness.settle()
+    let responses = try harness.message(Etcdserverpb_TxnResponse.self, id)?.responses
+    #expect(responses?.last?.responseDeleteRange.prevKvs.count == 4)
   }
 }

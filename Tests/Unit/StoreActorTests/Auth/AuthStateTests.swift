@@ -181,6 +181,19 @@ private func refusal(_ body: () throws(EtcdError) -> Void) -> EtcdError? {
     #expect(auth.state.userNames == ["e\u{301}", "u", "\u{e9}"])
   }
 
+  /// A counted change would end every signed token, and make the member differ from etcd.
+  @Test func whatChangesNothingIsNotCounted() throws {
+    var auth = try StoredAuth.enabled()
+    #expect(throws: EtcdError.userNotFound) { try auth.deleteUser("x") }
+    #expect(throws: EtcdError.roleNotFound) { try auth.deleteRole("x") }
+    #expect(throws: EtcdError.userNotFound) { try auth.revoke("r", from: "x") }
+    #expect(throws: EtcdError.roleNotGranted) { try auth.revoke("r", from: "root") }
+    var (off, writes) = (AuthState(), [TableWrite]())
+    let wasOn = off.disable(&writes)
+    try auth.state.enable(&writes)
+    #expect(!wasOn && writes.isEmpty)
+  }
+
   @Test func rightsFollowRolesAndPermissions() throws {
     var auth = try StoredAuth.enabled()
     try auth.addUser("u")
