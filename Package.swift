@@ -130,7 +130,7 @@ let targets: [Target] = [
   library("Sources/EtcdClient", imports:
     "Base EtcdAPI Actors TLS HTTP CNGHTTP2 SwiftProtobuf Logging"),
   library("Sources/Server/Backup", imports:
-    "Base YAML Actors RaftActor Storage StoreActor COpenSSL CZstd CExpat CCurl"),
+    "Base Actors RaftActor Storage StoreActor COpenSSL CZstd CExpat CCurl"),
   library("Sources/Server/Configuration", imports:
     "Base YAML Compatibility Scheduling Actors TLS Observability COpenSSL"),
   library("Sources/Server/DataDirectory", imports:
@@ -230,7 +230,8 @@ let targets: [Target] = [
   tests("ObservabilityTests", imports: "Base Observability"),
   tests("ConfigurationTests", imports: "Base Actors Observability Configuration"),
   tests("TCPGatewayTests", imports: "Actors TCPGateway"),
-  tests("DataDirectoryTests", imports: "Base RaftActor Storage Configuration DataDirectory"),
+  tests("DataDirectoryTests", imports:
+    "Base RaftActor Storage StoreActor Configuration DataDirectory"),
   tests("AutopilotTests", imports: "Base RaftActor StoreActor PeerTransport Autopilot"),
   tests("PeerTransportTests", imports:
     "Base Compatibility Actors HTTP HTTP1 Observability RaftActor PeerTransport TestSupport"),

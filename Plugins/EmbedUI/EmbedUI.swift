@@ -5,7 +5,7 @@ import PackagePlugin
 @main
 struct EmbedUI: BuildToolPlugin {
   func createBuildCommands(context: PluginContext, target: any Target) throws -> [Command] {
-    let script = context.package.directoryURL.appending(path: "scripts/embed-ui")
+    let script = context.package.directoryURL.appending(path: "scripts/support/embed-ui")
     let folder = target.directoryURL.appending(path: "UI")
     let files = try FileManager.default.contentsOfDirectory(atPath: folder.path)
       .filter { !$0.hasPrefix(".") }.sorted().map { folder.appending(path: $0) }

@@ -82,7 +82,7 @@ extension RaftCore {
   private mutating func forward(_ entries: [Entry], from: MemberID = 0, checkedAt: LogIndex = 0)
     -> ProposalOutcome
   {
-    guard role == .follower, leader != 0 else { return .dropped(.noLeader) }
+    guard leader != 0 else { return .dropped(.noLeader) }
     var rest = entries[...]
     while !rest.isEmpty {
       let chunk = takeMessage(from: &rest)
