@@ -54,6 +54,10 @@ public enum ReceivedStore {
   /// The changes to make to the file's tables, atomically with its installation.
   static func overrides(_ path: String) throws(BackendError) -> SnapshotOverrides {
     var overrides = SnapshotOverrides()
+    // etcd passes this key on from an earlier snapshot of Apus, and does not keep it up to date.
+    if try !SnapshotFile.metadata(of: path).isWrittenByApus {
+      overrides.remove(.cluster, BackendKey.etcdSkipsLogins)
+    }
     if let saved = try onDisk(WholeFile.readIfPresent(path + membersSuffix)),
       let membership = try? Membership(decodingV2Store: saved)
     {

@@ -1,6 +1,7 @@
 import ApusBase
 import ApusTestSupport
 import Glibc
+import StoreActor
 import Testing
 
 @testable import ApusStorage
@@ -28,6 +29,20 @@ import Testing
 
   private func store(_ name: String) throws -> Backend {
     try Backend.openOrCreate(directory: scratch.file(name), options: testOptions)
+  }
+
+  /// etcd carries the lineage along unchanged, so in its snapshots that ends before the last entry.
+  @Test(arguments: [(700, true), (699, false)])
+  func onlyASnapshotOfApusSaysThatEtcdSkipsLogins(lineageEnd: UInt64, isKept: Bool) throws {
+    let (source, target, path) = (try store("a"), try store("b"), scratch.file("snapshot.db"))
+    var batch = WriteBatch()
+    batch.put(.cluster, BackendKey.etcdSkipsLogins, [1])
+    batch.put(.meta, BackendKey.lineage, lineageEnd.bigEndianBytes)
+    try source.commit(batch, consistentIndex: 700, term: 6)
+    _ = try SnapshotFile.export(from: try source.makeReadView(), to: path)
+    _ = try ReceivedStore.install(path, into: target)
+    let hasKey = try target.makeReadView().get(.cluster, BackendKey.etcdSkipsLogins) != nil
+    #expect(hasKey == isKept)
   }
 
   @Test func exportAndImportKeepEverything() throws {

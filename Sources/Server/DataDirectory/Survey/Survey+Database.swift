@@ -61,8 +61,3 @@ extension Survey.Database {
     return index > first.index ? .continued : .unknown
   }
 }
-
-extension SnapshotContents {
-  /// Whether Apus has applied the last entry, because the lineage ends there.
-  var isWrittenByApus: Bool { lineage?.starts(with: consistentIndex.bigEndianBytes) ?? false }
-}

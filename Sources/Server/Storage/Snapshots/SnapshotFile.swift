@@ -26,6 +26,11 @@ public struct SnapshotContents: Sendable, Equatable {
   /// Whether a SHA-256 followed the pages (it was checked).
   public var hadHash = false
 
+  /// Whether Apus has applied the last entry, because the lineage ends there.
+  public var isWrittenByApus: Bool {
+    lineage?.starts(with: consistentIndex.bigEndianBytes) ?? false
+  }
+
   public struct Entry: Sendable, Equatable {
     public let key: Bytes
     public let value: Bytes

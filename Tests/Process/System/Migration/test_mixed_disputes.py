@@ -7,7 +7,17 @@ import grpc
 import pytest
 from kit import Cluster, protos
 from kit.diagnosis import doctor
-from kit.swaps import ETCDS, checks_during_alarms, compatible, database, minor_version, rpc, swap, wait_for_version, wait_until_open
+from kit.swaps import (
+    ETCDS,
+    checks_during_alarms,
+    compatible,
+    database,
+    minor_version,
+    rpc,
+    swap,
+    wait_for_version,
+    wait_until_open,
+)
 from kit.users import ROOT, enable, jwt_flag, login, post
 
 from .mixed_clusters import until
