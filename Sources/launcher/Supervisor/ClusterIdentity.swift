@@ -20,6 +20,13 @@ struct ClusterIdentity: Codable, Equatable, Sendable {
 
   let token: String
   let members: [Member]
+  /// Nothing here reads it. Without it, the launcher of 0.7.0 would give up the automatic space policy.
+  var makesRoom: Bool? = true
+
+  private enum CodingKeys: String, CodingKey {
+    case token, members
+    case makesRoom = "makes-room"
+  }
 
   /// What is kept beside a cluster's data; nil if there is nothing, or it is damaged.
   static func kept(_ cluster: any ClusterLocation) throws(SystemCallError) -> ClusterIdentity? {

@@ -18,6 +18,7 @@ import Testing
 
   @Test(arguments: [
     Bytes("z".utf8) + [0xFC] + "rich".utf8, [0xFF, 0xFE, 0x61, 0, 0x00, 0xD8],
+    [0xFF, 0xFE, 0x61, 0, 0x62],
     bytes("a: 1".utf16, isBig: false),
     bytes([0xFEFF] + text.unicodeScalars.map(\.value), isBig: false),
     bytes([0xFEFF] + text.unicodeScalars.map(\.value), isBig: true),

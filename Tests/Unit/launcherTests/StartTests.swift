@@ -80,6 +80,7 @@ func aNewMemberAvoidsEphemeralPorts(last: UInt16, expected: UInt16) {
   let identity = try #require(ClusterIdentity(json: Array(stored.utf8)))
   #expect(identity.members.map(\.isNew) == [nil, true])
   #expect(ClusterIdentity(json: identity.jsonFile) == identity)
+  #expect(ClusterIdentity(json: ClusterIdentity(of: file).jsonFile)?.makesRoom == true)
   #expect(identity.differences(from: file).isEmpty)
 
   let token = [MemberFlag(name: "initial-cluster-token", value: "t", line: 9)]

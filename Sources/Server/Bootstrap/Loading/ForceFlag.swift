@@ -58,7 +58,8 @@ package enum ForceFlag: Sendable {
     let mark = configuration.directory.forceMark
     switch self {
     case .absent: try? mark.remove()
-    // A first attempt that was ignored leaves no mark, so that the operator can repeat it.
+    // A first attempt that was ignored leaves no mark, so that the operator can repeat it. After a
+    // restart of the program, it is unknown whether the flag was applied.
     case .leftOver where (try? mark.exists) != true: break
     case .applies, .leftOver, .spent: try? mark.write(Mark(configuration, start))
     }

@@ -76,8 +76,8 @@ struct StorageLoader: Sendable {
     try backend.upgradeFormat(log: log)
     try machine.kv.store.buffers.renew()
 
+    machine.assume(try await assumedRule(contents, machine.membership))
     let membership = machine.membership
-    machine.assume(try await assumedRule(contents, membership))
     warnOfMissingLeases(machine.lessor.missingLeases.sorted())
     let confState = membership.confState(applied: machine.applied, entries: contents.entries)
     let start = try startingPoint(of: machine, contents, confState)

@@ -2,7 +2,7 @@ import ApusBase
 import ApusCommandKit
 import Glibc
 
-/// Reads a file or a pipe piece by piece as UTF-8. UTF-16 is converted as a whole.
+/// Reads a file or a pipe piece by piece as UTF-8. A byte-order mark selects UTF-16.
 final class TextInput {
   private static let pieceBytes = 1 << 16
 
@@ -14,6 +14,8 @@ final class TextInput {
   private let file: File
   private var isAtStart = true
   private var isAtEnd = false
+  /// That of UTF-16, or else empty.
+  private var mark = Bytes()
 
   /// - Parameter path: `-` is standard input.
   init(_ path: String) throws(CommandFailure) {
@@ -34,11 +36,18 @@ final class TextInput {
 
   /// Returns no bytes at the end. The caller validates UTF-8, because it can name the line.
   func nextPiece() throws(CommandFailure) -> Bytes {
-    var bytes = try read()
+    var bytes = try read(Self.pieceBytes)
     hasEnded = bytes.isEmpty
-    guard exchange(&isAtStart, with: false), TextFile.isUTF16(bytes) || bytes.prefix(4).contains(0)
-    else { return bytes }
-    while !isAtEnd, TextFile.isUTF16(bytes) { bytes += try read() }
+    if exchange(&isAtStart, with: false), TextFile.isUTF16(bytes) || bytes.prefix(4).contains(0) {
+      mark = Bytes(bytes.prefix(2))
+    } else if mark.isEmpty {
+      return bytes
+    } else {
+      bytes = mark + bytes
+    }
+    // A surrogate pair must stay in one piece.
+    let high = mark.first == 0xFF ? bytes.last : bytes.dropLast().last
+    if (0xD8...0xDB).contains(high ?? 0) { bytes += try read(2) }
     guard let text = TextFile.decode(bytes) else {
       throw CommandFailure(CommandFailure.Code.invalidInput, "\(name): \(TextFile.wrongEncoding)")
     }
@@ -46,11 +55,11 @@ final class TextInput {
   }
 
   /// A terminal would wait for more input if it were read again after its end.
-  private func read() throws(CommandFailure) -> Bytes {
+  private func read(_ count: Int) throws(CommandFailure) -> Bytes {
     if isAtEnd { return [] }
     do {
-      let bytes = try file.read(Self.pieceBytes)
-      isAtEnd = bytes.count < Self.pieceBytes
+      let bytes = try file.read(count)
+      isAtEnd = bytes.count < count
       progress.advance(bytes.count)
       return bytes
     } catch {
