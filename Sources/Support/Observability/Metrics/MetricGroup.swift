@@ -1,3 +1,5 @@
+import ApusBase
+
 /// Related metrics, each of which is declared as a property whose initial value registers it:
 ///
 ///     public let granted = registry.counter("etcd_debugging_lease_granted_total", "Leases granted.")
