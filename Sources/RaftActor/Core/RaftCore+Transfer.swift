@@ -17,6 +17,10 @@ extension RaftCore {
   ///
   /// The transfer is given up after an election timeout plus the time that its syncs would take at the
   /// quorum's pace. The successor's own pace does not count, because its disk may hang.
+  ///
+  /// If the remaining quorum needs a voter whose syncs exceed the election timeout, writes wait for
+  /// up to three of those syncs, and longer if the new leader steps down. With syncs of over 0.5 s,
+  /// a stop can pause writes for one sync longer than on etcd.
   public mutating func transferLeader(to member: MemberID, byOperator: Bool = false) {
     guard role == .leader else {
       if role == .follower && leader != 0 {

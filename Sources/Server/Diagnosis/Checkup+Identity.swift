@@ -108,6 +108,8 @@ extension EndpointFigures.Identity {
   }
 
   /// Whether they are two members of one Raft group, whatever their lists say.
+  ///
+  /// Without a common leader, two members whose lists differ pass for separate stores.
   fileprivate func sharesLeader(with other: Self) -> Bool {
     guard let leader, let others = other.leader else { return false }
     return cluster == other.cluster && member != other.member && leader == others

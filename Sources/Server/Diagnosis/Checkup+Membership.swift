@@ -3,6 +3,11 @@ import ApusCompatibility
 
 // Whether the intended members vote, and whether all members apply the log alike.
 
+/// etcd before 3.5.31 and 3.6.12 lists a learner as a voter after `member update`. After a snapshot
+/// from such an etcd, a takeover from 3.6 or an interrupted forced start, Apus may count that
+/// learner's vote. After a promotion, or if all members run such an etcd, the only evidence is the
+/// metric `etcd_server_is_learner`, which a snapshot does not update. So the checks can miss a
+/// learner that joined by a snapshot, and suspect a voter whose promotion came in one.
 extension Checkup {
   static func membership(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("membership")

@@ -3,6 +3,9 @@ import CApusSampler
 import Glibc
 
 /// Counts the stacks in which the threads of this process use CPU time.
+///
+/// On a kernel without `CONFIG_POSIX_CPU_TIMERS_TASK_WORK`, such as those before 5.9, a sample can
+/// interrupt a system call, which is untested. The first 50 ms of a new thread may be missed.
 package struct CPUSampler {
   /// 100 Hz, as in Go.
   private static let periodNanoseconds = 10_000_000

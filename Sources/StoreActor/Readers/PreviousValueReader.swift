@@ -18,6 +18,10 @@ final class PinnedValue {
 /// store is about to lose.
 ///
 /// Streams ask it directly, so the store never waits for these values, nor they for the store.
+///
+/// While it pins the values of a large deletion, other streams wait for theirs. A value that is
+/// first found damaged here fails its whole stream once. After that, only the watchers that need it
+/// are cancelled.
 actor PreviousValueReader {
   struct Request: Sendable {
     let events: [WatchEvent]

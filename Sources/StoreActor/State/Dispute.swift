@@ -5,6 +5,10 @@ import RaftActor
 
 /// An entry that some releases of etcd apply and others refuse. The members of a mixed cluster may
 /// hold different data after it.
+///
+/// A member that has applied more than the voters can compare its keys with theirs only after one
+/// more write and with a key in its store, which takes up to a minute. A restart ends the
+/// comparison.
 public struct Dispute: Equatable, Sendable {
   /// The raw value describes the request in the server log.
   public enum Cause: String, Sendable {

@@ -3,6 +3,11 @@
 /// One sweep moves up through the history like an elevator, and takes along each watcher whose
 /// next revision it reaches. At the current revision it starts again from the lowest watcher. So
 /// any number of watchers share one scan, and new watchers cannot starve those that are under way.
+///
+/// A pass reads whole revisions, so a stream may exceed its limit by one copy of a revision. Its
+/// further watchers get that revision at once until their events outnumber the changes by two
+/// million, or about 25,000 share a change. With many different, overlapping ranges, the time is
+/// more than linear: 1,000 watchers on 10,000 keys take 17 CPU seconds, as on etcd 3.5.
 struct HistorySweep: Sendable {
   /// The revision at which the sweep continues. Watchers below it wait for the next sweep.
   private var position: Int64 = 0

@@ -10,6 +10,11 @@ enum DiskShortage {
 }
 
 /// The deliveries with deferred values that a stream has not sent yet.
+///
+/// Pinned values of 512 bytes or more normally stay in their files, outside the quota. Smaller ones
+/// are copied, so a compaction first waits for their clients. A slow client can hold a minute of
+/// deletions. With less than 256 MiB free, or while commits lack space, a stall of 2 s ends its
+/// stream. So does a lag of a minute, if less than that plus twice the live store is free.
 struct UnsentValues {
   private struct Delivery {
     /// Weak, so that the memory is free as soon as a stalled client is disconnected.

@@ -6,6 +6,8 @@ import Synchronization
 /// The worker only counts, on any thread. The server log and the metrics read ``running`` on their
 /// own threads, so a job is reported even while it waits for the disk. The list belongs to the
 /// process, which runs one member, and no decision depends on it.
+///
+/// `snapshot save`, and a compaction while it removes records, are not listed.
 public final class LongJob: Sendable {
   public enum Kind: String, Sendable {
     case start, takeover, send, receive, install, repair, hash, defragmentation

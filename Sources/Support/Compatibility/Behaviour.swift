@@ -11,6 +11,9 @@ extension Release {
   /// The version of a cluster or a store of that release.
   public static let ownVersion = own.withoutPatch
   /// The cluster version that a leader sets while a founder is missing. Every release takes part at it.
+  ///
+  /// The receiving member then checks its clients' transactions itself, so one that lags may refuse
+  /// a transaction just after its permission was granted.
   public static let undecided = Release(3, 0)
   /// What etcd takes a peer for that states no version.
   public static let unstated = Release(2, 0)

@@ -8,6 +8,8 @@ public import ApusBase
 ///
 /// The latency is taken from the writes themselves, because only they show the disks of the quorum.
 /// It must not include their own queue, or the window would grow without end.
+///
+/// It makes no probes, so under a steady load it notices only large changes in latency.
 public struct WriteWindow: Sendable {
   /// The room for small writes behind a full window, and for each kind of urgent write.
   public static let reserveBytes = Limits.writeQueueBytes / Limits.sharesPerQueue

@@ -4,6 +4,9 @@ import ApusConfiguration
 
 /// Listens on the members' advertised ports, and relays to hidden ports on which they listen
 /// instead. Loop thread only.
+///
+/// Of the client connections that are both opened and closed during a cut, only the last 256 are
+/// delivered after it.
 final class RelayedNetwork {
   /// A client that makes one connection for each call counts as connected for this long.
   private static let clientMemory = Duration.seconds(5)

@@ -3,6 +3,8 @@ import ApusBase
 import ApusConfiguration
 
 /// One request to bring members to the state of cluster.conf. It ends at the first failure.
+///
+/// A learner that has been down since the launcher started counts as a voter.
 struct Restart {
   private let session: ControlSession
   private let edited: EditedFile

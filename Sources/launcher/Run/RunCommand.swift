@@ -7,6 +7,8 @@ import Glibc
 
 /// A killed process cannot clean up. So the process that the user starts only waits for a second
 /// one, the guardian, which does the work. If either dies, the other kills what is left.
+///
+/// If both are killed at once, the command's children and the temporary folder remain.
 struct RunCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "run",

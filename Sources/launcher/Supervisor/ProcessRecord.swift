@@ -33,6 +33,8 @@ struct ProcessRecord: Codable, Equatable, Sendable {
   }
 
   /// What to tell the user about survivors; nil if there are none.
+  ///
+  /// A member that takes over a second to exit, as on a hung disk, is named too.
   static func advice(_ survivors: [Member]) -> String? {
     if survivors.isEmpty { return nil }
     let list = survivors.map { "\($0.name) (pid \($0.pid))" }.joined(separator: ", ")

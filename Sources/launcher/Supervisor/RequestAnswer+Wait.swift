@@ -26,6 +26,7 @@ extension RequestAnswer {
     }
   }
 
+  /// A learner counts as serving, even if it refuses reads while it rejoins.
   private func serves(_ supervisor: isolated Supervisor) -> Bool {
     let awake = supervisor.members.filter {
       [.running, .starting].contains($0.state)

@@ -7,6 +7,9 @@ import Glibc
 /// Only the child can request that signal, and the request survives `execve`
 /// (PR_SET_PDEATHSIG(2const)). So the child begins as a launcher, and then becomes the program.
 /// The kernel watches the parent's thread, which must therefore be the main thread.
+///
+/// The request is lost if a wrapper script starts the program without `exec`, if the program has
+/// file capabilities, and under qemu's user mode, where the second run also needs binfmt_misc.
 enum Tether {
   /// This path also works after a new build has replaced the launcher's file.
   static let program = "/proc/self/exe"

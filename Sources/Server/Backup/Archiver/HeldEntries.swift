@@ -4,6 +4,11 @@ public import ApusBase
 ///
 /// A member that has just joined, restarted or received a snapshot may lack the entries after the
 /// archive's end. It asks its peers before it writes, and waits while one of them holds those.
+///
+/// Beyond the interval, that peer has about 45 s to take over, and about 15 minutes if its writes
+/// then fail. Only the time in which this member can list the target counts. `backup snapshot` and
+/// `backup reconfigure` end the wait if the archive has not grown for about 45 s, even if they
+/// fail. The new timeline can then overlap the old one, which `backup check` does not report.
 public struct HeldEntries: Equatable, Sendable {
   /// On the peer port.
   public static let path = "/backup/held"

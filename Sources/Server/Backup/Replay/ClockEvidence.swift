@@ -2,6 +2,9 @@
 ///
 /// There are three witnesses: the order of the log, the reader's clock, and the times at which the
 /// target stored the files. The last is weak, because uploads can be late and files can be copied.
+///
+/// A writer that has stored all its files late, as just after an outage, is therefore taken for one
+/// with a slow clock until it stores one in time.
 struct ClockEvidence {
   /// The files of one clock.
   private struct Uploads {

@@ -10,6 +10,14 @@ import StoreActor
 /// looks like that of a first start, so only its peers can tell, by listing its client URLs. But a
 /// founder asks for that listing as soon as it meets a leader (`Publication` in `RaftActor`). So what
 /// a listing proves depends on how far the founder has got.
+///
+/// The check has limits. It needs a peer that lists the founder, and one that crashed just after
+/// the first writes may not until it has a leader again. A member that joins asks only the first
+/// peer that responds, and can acknowledge a few writes before it is listed. An emptied founder is
+/// taken for one with other data if an etcd peer holds writes but lists no client URLs yet. And an
+/// intact founder can be refused if it loses its first WAL write, because it usually announces
+/// itself before that write is synced. Waiting for that sync would let a leader's hung disk hold up
+/// the founding, and cost an election on slow disks.
 package struct Founding: Sendable {
   enum Phase: CaseIterable {
     /// The founder has done nothing that could get it listed.

@@ -6,6 +6,10 @@ package import RaftActor
 import StoreActor
 
 /// How a peer lists a member's client URLs, which the member publishes before it serves.
+///
+/// A first leader's introduction is provisional, because a plain one could get it refused after a
+/// crash. A rule about when its own copy counts would end with its term. The price is that an etcd
+/// member shows one of its URLs twice until the regular announcement, or until its next start.
 enum Listing: CaseIterable {
   case absent
   /// By the introduction of a first leader, which may have lost that entry in a crash.

@@ -20,6 +20,10 @@ package protocol PublisherHost: IntegrityHost {
 }
 
 /// Asks the questions and makes the proposals that ``VersionCore`` decides on.
+///
+/// Because a silent peer might run etcd 3.4, a founding beside one serves about 3 s later than
+/// etcd's. If its quorum needs a leader with a slow disk and has etcd followers, the first write
+/// can take four syncs, where etcd usually takes three.
 package actor Publisher: ProtocolActor {
   package nonisolated let runtime: any ProtocolRuntime
   package private(set) var core: VersionCore

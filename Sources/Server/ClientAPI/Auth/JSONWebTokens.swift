@@ -6,6 +6,10 @@ import StoreActor
 /// Signs and verifies tokens that carry a user's name and the revision they were made under.
 ///
 /// Nothing is kept of them: they end with their time, or with the next change of users and roles.
+///
+/// A password that was set under etcd 3.4 has another salt on each member. After a change of roles,
+/// a restarted member can therefore refuse that user's older tokens, until the password is set
+/// again.
 public struct JSONWebTokens: Sendable {
   private enum Key: Sendable {
     case pair(SignatureKey)

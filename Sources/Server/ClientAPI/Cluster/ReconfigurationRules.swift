@@ -10,6 +10,10 @@ public import StoreActor
 ///
 /// The rules are etcd's (`--strict-reconfig-check`). They read one member's view and may be wrong a
 /// moment later; what makes a change valid is decided when it is applied.
+///
+/// etcd judges a new learner by its own `--max-learners`, and so does Apus if etcd proposed it. A
+/// joiner skips the learners that never became members, but only if it reaches another Apus member
+/// and does not restart meanwhile.
 struct ReconfigurationRules {
   var isStrict: Bool
   /// The member that checks.

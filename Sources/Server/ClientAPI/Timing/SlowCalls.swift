@@ -5,6 +5,10 @@ import StoreActor
 import Synchronization
 
 /// Keeps a member's slowest recent calls, and limits the log lines about them. Its servers share it.
+///
+/// It keeps 16 calls of each minute, shared evenly between their causes. Writes that wait for a
+/// write rate can use up the log lines. `Unlock`, `Proclaim` and `Leader` are reported without
+/// their key.
 final class SlowCalls: Sendable {
   /// It has a fixed size, so that no client decides how much memory it takes.
   struct Record: Sendable {

@@ -9,6 +9,9 @@ import StoreActor
 /// A write passes at once if it fits even with all its keys new. Any other one first reads the sizes
 /// of the values that it replaces. That read is linearizable, so no write is refused because this
 /// member has missed a deletion or a raised limit.
+///
+/// While a prefix is within its limit, a transaction's branch may use the space of single keys that
+/// it deletes or shrinks. Ranges and nested transactions make no room.
 struct QuotaPolicy: ~Copyable {
   /// This server's writes under one quota.
   final class Lane {

@@ -7,6 +7,9 @@ import StoreActor
 /// Go's client reacts to `canceled` by cancelling the watcher or the stream (`run` in clientv3's
 /// watch.go). Python's ignore it (`_handle_response` in python-etcd3 and aetcd), but report a failed
 /// stream. It fails as UNAVAILABLE, on which clients that can resume their other watchers do so.
+///
+/// A stream on which every watch was refused fails after a minute. A client that cancels a paused
+/// watcher just as the member ends it is taken for one that has not reacted.
 struct UnnoticedEnds {
   private static let reactionTime: Duration = .seconds(5)
   /// Longer, because a client may keep such a stream for its next watcher, as it can with etcd.

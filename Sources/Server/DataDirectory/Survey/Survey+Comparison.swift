@@ -5,6 +5,11 @@ import StoreActor
 extension Survey.Comparison {
   /// Compares etcd's database with the store, record by record.
   ///
+  /// It cannot tell damage from a change by etcd, so it misses damage in leases, members and
+  /// alarms, in users and roles if etcd has changed any, and missing records that etcd may have
+  /// compacted. A sole voter keeps etcd's results, and the damage, if that may have decided a
+  /// write. After damage outside values or a read error, almost any write counts.
+  ///
   /// - Parameter revoked: the leases that etcd has revoked, if that is known.
   init(
     _ file: String, _ contents: SnapshotContents, _ backend: Backend, _ revoked: Set<LeaseID>?,

@@ -12,6 +12,10 @@ import StoreActor
 /// A damaged store is replaced by a peer's. With a damaged WAL the member may have forgotten a vote
 /// or an acknowledged entry, so it can only rejoin under a new ID. An intact member that strangers
 /// have outvoted changes nothing, and waits until they are gone.
+///
+/// If the whole store is unreadable for the first 30 election timeouts of a start, a member with an
+/// export sets the store aside and exits. Its next start continues from the export and the WAL. A
+/// damaged sole member that was founded by discovery reads its WAL every 10 s while it waits.
 package actor StandbyRepair: ProtocolActor {
   /// What the process does next.
   package enum Outcome: Sendable {

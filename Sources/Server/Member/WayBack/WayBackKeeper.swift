@@ -26,6 +26,11 @@ enum WayBackInput: Sendable {
 ///
 /// None of its failures stops the member. After a failed export, the older database and a longer WAL
 /// still suffice for etcd. Only a full disk makes it give both up.
+///
+/// It does so when less than 80 MB is free, and for a defragmentation or a snapshot. A
+/// defragmentation can fail before that, and must then be repeated. The files that a stalled
+/// watcher pins can take the space that the export needs. The export is verified without
+/// throttling, perhaps from the page cache, and not at a stop.
 actor WayBackKeeper: InboxActor {
   static let period: Duration = .milliseconds(300)
   private static let commitPollInterval: Duration = .milliseconds(50)

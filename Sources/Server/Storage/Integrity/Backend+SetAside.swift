@@ -6,6 +6,9 @@ extension Backend {
   /// The LMDB file goes first. After a crash, a blank store treats the remaining value files as
   /// garbage, whereas the old one would lack its values. So that the moved store keeps them too,
   /// they are linked beforehand, where the file system can do that.
+  ///
+  /// A crash can leave a folder of such links behind. Without hard links, it can split the old
+  /// store's values between the two folders.
   public static func setAside(directory: String, into target: String) throws {
     let owner = try DirectoryLock(directory: directory)
     defer { withExtendedLifetime(owner) {} }

@@ -7,6 +7,8 @@ import EtcdClient
 
 /// Opens the connections on which clients of the JSON API reach a member. Over HTTP/1, each
 /// client has one to itself, so streams and WebSockets work too. Loop thread only.
+///
+/// Each buffers about 256 KiB outside `--memory-budget`.
 final class HTTPTunnels {
   /// Short, because another member can take the client.
   private static let connectTimeout: Duration = .seconds(2)

@@ -7,6 +7,13 @@ import EtcdClient
 ///
 /// An open stream outlives its token and any compaction, but a new one does not. So it leaves only
 /// after a trial at another member, or else a short pause would end it.
+///
+/// A watch that cannot move waits a minute. Renewals wait only 3 s, so that their client can log in
+/// again in time. A move fails if the only members that respond are learners that do not serve, or
+/// if its simple token has expired there, as when the client only calls `RangeStream` or that
+/// member lagged when it first got the token. After a move, a progress request can get no response
+/// until the next write, or the stream an unrequested one. A stalled stream can get an earlier
+/// response.
 final class StreamMove {
   /// The health monitor calls at least once a second, so after this long the member had recovered.
   private static let recoveryTime: Duration = .seconds(3)

@@ -8,6 +8,8 @@ import Glibc
 /// A process that is killed or stopped can neither renew its lease nor end its command. So a second
 /// run of this program starts the command, and ends it with all its descendants when the first one
 /// is gone or sends no further deadline. ``GuardedJob`` is the other side.
+///
+/// If both are killed at once, the command's children remain.
 struct Guardian {
   private static let marker = "--guard-command"
 

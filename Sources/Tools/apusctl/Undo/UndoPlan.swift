@@ -4,6 +4,8 @@ import EtcdClient
 import FoundationEssentials
 
 /// The differences between the past and the present. Only they are held in memory.
+///
+/// A put that needs space under two nested quotas can stop the run.
 struct UndoPlan {
   /// The revision to go back to.
   let revision: Int64
