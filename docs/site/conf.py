@@ -1,5 +1,6 @@
-"""Sphinx's settings for the manual. The README is the front page, and its table of pages becomes the navigation."""
+"""Sphinx's settings for the manual. The README is the front page, and the table of docs/README.md becomes the navigation."""
 
+import posixpath
 import re
 
 from docutils import nodes
@@ -32,17 +33,17 @@ class ReferenceName(SphinxRole):
         return [entries, nodes.literal(text=self.text, ids=[self.text])], []
 
 
-def navigation(readme: str) -> str:
-    sections = ""
-    for caption, links in re.findall(r"^\| (.+?) \| (\[.+) \|$", readme.partition("\n## Documentation\n")[2], re.MULTILINE):
-        pages = "\n".join(re.findall(r"\]\((\S+?\.md)\)", links))
+def navigation(index: str) -> str:
+    sections = "\n```{toctree}\n:hidden:\n\ndocs/README.md\n```\n"
+    for caption, links in re.findall(r"^\| (.+?) \| (\[.+) \|$", index, re.MULTILINE):
+        pages = "\n".join(posixpath.normpath(f"docs/{link}") for link in re.findall(r"\]\((\S+?\.md)\)", links))
         sections += f"\n```{{toctree}}\n:hidden:\n:caption: {caption}\n\n{pages}\n```\n"
     return sections
 
 
-def adapt(_: Sphinx, page: str, source: list[str]) -> None:
+def adapt(app: Sphinx, page: str, source: list[str]) -> None:
     if page == root_doc:
-        source[0] += navigation(source[0])
+        source[0] += navigation((app.srcdir / "docs/README.md").read_text())
     elif page in ("docs/flags", "docs/metrics"):
         source[0] = re.sub(r"^\| (?=`\w+` \| histogram )", "| {histogram-name}", source[0], flags=re.MULTILINE)
         source[0] = re.sub(r"^\| (?=`[\w-]+` \|)", "| {reference-name}", source[0], flags=re.MULTILINE)

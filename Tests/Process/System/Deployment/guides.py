@@ -59,6 +59,8 @@ BEFORE = {
 
 # What must succeed after the last block of a section.
 AFTER = {
+    # This stands for the reader's Ctrl-C.
+    "README#build-and-test": [on("n1", "launcher stop; wait")],
     "automatic-membership#preferred-leader": [on("n2", "until curl -s 127.0.0.1:2379/metrics | grep '^etcd_server_is_leader 1'; do sleep 0.5; done")],
     "automatic-membership#shrink-the-cluster": [on("n3", "until curl -sf 127.0.0.1:2379/readyz; do sleep 0.5; done")],
     "change-addresses#all-addresses-have-changed": [on("n1", "apusctl get example", "kept")],
@@ -135,7 +137,7 @@ def prerequisites(page, secured=False):
             return []
         case "recipes" | "keys" | "paging":
             return linked(ROOT / "docs/getting-started.md", "build", "start-a-member")
-        case "failover-testing":
+        case "failover-testing" | "launcher" | "quota-walkthrough":
             return linked(ROOT / "docs/getting-started.md", "build")
         case "connect" | "monitoring":
             return linked(SYSTEMD)

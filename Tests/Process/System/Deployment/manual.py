@@ -146,10 +146,11 @@ def faults(root):
         for file in root.glob(pattern):
             if file.is_file():
                 yield from faults_of_source(root, file)
-    readme = "".join(page.read_text() for page in root.glob("README.md"))
+    index = root / "docs/README.md"
+    listed = {index.resolve(), *linked_pages(index)} if index.exists() else set()
     for page in root.glob("docs/**/*.md"):
-        if f"({page.relative_to(root)})" not in readme:
-            yield f"{page}: README.md does not link to this page"
+        if page.resolve() not in listed:
+            yield f"{page}: docs/README.md does not link to this page"
 
 
 if __name__ == "__main__":

@@ -2,14 +2,17 @@
 
 import dataclasses
 import re
+import subprocess
 
 import pytest
-from kit import ROOT, example_hosts
+import yaml
+from kit import BUILD, ROOT, example_hosts
 
 from . import guides, manual
 from .guides import MEMBERS, OPERATOR_PAGES, follow, follow_with_tls_and_users, on, runbook
 
-PAGES = [ROOT / "README.md", ROOT / "docs/getting-started.md", *filter(manual.runnable, sorted(ROOT.glob("docs/develop/*.md"))), *OPERATOR_PAGES]
+PAGES = [ROOT / "README.md", *(ROOT / f"docs/{name}.md" for name in ("getting-started", "quota-walkthrough", "launcher")),
+         *filter(manual.runnable, sorted(ROOT.glob("docs/develop/*.md"))), *OPERATOR_PAGES]
 SECURED = ["backup-restore", "point-in-time-restore", "membership", "disaster-recovery", "upgrades", "corruption"]
 # Other tests here run every block of these pages, so running them once more on their own is left to the extended tests.
 COVERED = [*SECURED, "second-site", "systemd", "tls", "production"]
@@ -78,6 +81,18 @@ def test_no_staged_incident_or_check_has_lost_its_section():
     assert {*guides.BEFORE, *guides.AFTER} <= {f"{page.stem}#{block.section}" for page in PAGES for block in manual.runnable(page)}
 
 
+def test_the_readme_quotes_cluster_conf():
+    (sample,) = re.findall(r"^```yaml\n(.*?)^```$", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL)
+    assert yaml.safe_load(sample).items() <= yaml.safe_load((ROOT / "cluster.conf").read_text()).items()
+
+
+def test_the_launchers_page_begins_with_all_its_commands():
+    usage = subprocess.run([BUILD / "launcher", "--help"], capture_output=True, text=True, check=True).stdout
+    commands = re.findall(r"^  ([a-z]+)  ", usage.partition("SUBCOMMANDS:")[2], re.MULTILINE)
+    cells = re.findall(r"^\| (.+?) \|", (ROOT / "docs/launcher.md").read_text().partition("\n## ")[0], re.MULTILINE)
+    assert commands and sorted(commands) == sorted(re.findall(r"`([a-z]+)", " ".join(cells)))
+
+
 def test_quoted_messages_are_those_of_the_programs():
     sources = "".join(file.read_text() for file in ROOT.glob("Sources/**/*.swift"))
     headings = re.findall("`(.+?)`", "\n".join(manual.HEADING.findall(runbook("troubleshooting").read_text())))
@@ -117,3 +132,10 @@ def test_the_link_checker(markdown, fault, tmp_path):
     (tmp_path / "README.md").write_text(f"# A `b`, c\n{markdown}\n")
     found = list(manual.faults(tmp_path))
     assert (len(found) == 1 and fault in found[0]) if fault else not found
+
+
+def test_a_page_must_be_in_the_index(tmp_path):
+    (tmp_path / "docs").mkdir()
+    for name, text in (("README", "[A page](listed.md)"), ("listed", ""), ("forgotten", "")):
+        (tmp_path / "docs" / f"{name}.md").write_text(f"# {name}\n{text}\n")
+    assert list(manual.faults(tmp_path)) == [f"{tmp_path}/docs/forgotten.md: docs/README.md does not link to this page"]
