@@ -1,7 +1,7 @@
 import ApusBase
 import ApusCompatibility
 
-/// The faults that the model tolerates. Those of Apus are under "Mixed clusters" in docs/known-problems.md.
+/// The faults that the model tolerates. docs/known-problems.md#mixed-clusters sums them up.
 enum VersionException: String, CaseIterable {
   /// The rule is recorded only after a member has asked for a newcomer's release. Entries that a
   /// newcomer finds in the log were applied before that, too.
