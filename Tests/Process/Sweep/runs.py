@@ -9,7 +9,7 @@ import tempfile
 import traceback
 
 from . import places
-from .stage import copy_tree
+from .stage import INJECTED, copy_tree
 from .stories import STORIES
 
 RIGHT, NOT_REACHED, WRONG = VERDICTS = ("right", "not reached", "wrong")
@@ -32,10 +32,12 @@ class Runs(contextlib.ExitStack):
         story = STORIES[self.name]
         return [place for place in places.parse(self._run("list", None), story.program) if story.can_fail(place)]
 
-    def judge(self, mode, place):
-        """Returns a verdict and a text. Timing decides whether a run reaches some places."""
+    def judge(self, mode, place, must_report=False):
+        """Returns a verdict and a text. Timing decides whether a run reaches some places.
+
+        With `must_report`, it is also wrong if the program does not mention the error."""
         try:
-            return RIGHT if self._run(mode, place) else NOT_REACHED, ""
+            return RIGHT if self._run(mode, place, must_report) else NOT_REACHED, ""
         except Wrong as error:
             return WRONG, (f"WRONG: {self.name}, {mode}: {place}\n{error}\n"
                            f"  repeat: scripts/test sweep --full {self.name} --modes {mode} --depth {self.depth} --match {place.id}\n")
@@ -48,7 +50,7 @@ class Runs(contextlib.ExitStack):
         copy_tree(story.files, story.folder / "prepared")
         return story, story.keys
 
-    def _run(self, mode, place):
+    def _run(self, mode, place, must_report=False):
         try:
             story, keys = self.idle.get_nowait()
         except queue.Empty:
@@ -61,6 +63,8 @@ class Runs(contextlib.ExitStack):
             with _reporting(story):
                 with story.fault(mode, place, self.depth):
                     story.act()
+                    if must_report and story.has_fault:
+                        assert INJECTED.search(story.member.log_text()), "the error is not reported"
                 story.verify()
             return story.calls.read_text()
         finally:

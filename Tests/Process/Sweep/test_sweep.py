@@ -41,5 +41,5 @@ def test_a_snapshot_is_not_installed_after_a_failed_sync_of_a_slice():
 def test_no_tool_reports_success_after_a_failed_sync(story):
     with Runs(story, depth=2) as runs:
         syncs = [place for place in runs.find_places() if place.call in ("fsync", "fdatasync")]
-        counts = tally(lambda place: runs.judge("once", place), syncs, jobs=1)
+        counts = tally(lambda place: runs.judge("once", place, must_report=True), syncs, jobs=1)
     assert counts[RIGHT] and not counts[WRONG]

@@ -1,4 +1,3 @@
-import ApusActors
 import ApusBase
 import ApusBootstrap
 import ApusConfiguration
@@ -24,11 +23,10 @@ private func record(_ id: MemberID) -> MemberRecord {
   MemberRecord(id: id, peerURLs: ["http://m\(id):2380"])
 }
 
-/// Member 1 and its scripted peers. All tasks run within `settle`, on the test's thread.
-private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorExecutor,
+/// Member 1 and its scripted peers.
+private final class Scene: SteppedMember, PeerGuardHost, AppliedState, ProtocolRuntime,
   @unchecked Sendable
 {
-  var configuration: MemberConfiguration
   var membership = Membership(members: [1, 2, 3].map(record), removed: [])
   var contradiction: Contradiction?
   var founding: FoundingData?
@@ -42,15 +40,6 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   private(set) var hasStopped = false
   private(set) var hasKeptStore = false
   private var belief: Bool?
-  private var jobs: [() -> Void] = []
-  private var sleepers: [UnsafeContinuation<Void, Never>] = []
-
-  init() throws {
-    let outcome = MemberConfiguration.parse(arguments: [], environment: [:], readFile: { _ in "" })
-    guard case .start(let defaults, _) = outcome else { throw CancellationError() }
-    configuration = defaults
-    configuration.advertisePeerURLs = [try EtcdURL("http://m1:2380")]
-  }
 
   lazy var peerGuard = {
     var start = StartingPoint(
@@ -87,27 +76,6 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     settle()
   }
 
-  func passTime() {
-    while let task = sleepers.popLast() { task.resume() }
-    settle()
-  }
-
-  private func settle() { while !jobs.isEmpty { jobs.removeFirst()() } }
-
-  func execute(_ body: @escaping @Sendable () -> Void) { jobs.append(body) }
-  func schedule(_ drain: any InboxDrain) { execute { drain.drain() } }
-  func checkIsolated() {}
-  func enqueue(_ job: consuming ExecutorJob) {
-    let job = UnownedJob(job)
-    execute { job.runSynchronously(on: self.asUnownedSerialExecutor()) }
-  }
-
-  var executor: any ActorExecutor { self }
-  let now = Instant.zero
-  let log = EtcdLogger.silent()
-  func random() -> UInt64 { 1 }
-  func sleep(for duration: Duration) async { await withUnsafeContinuation { sleepers.append($0) } }
-
   func send(_ query: PeerQuery) async -> Result<PeerResponse, PeerError> {
     while isNetworkSilent { await sleep(for: query.timeout) }
     guard let (id, peer) = peers.first(where: { record($0.key).peerURLs == [query.url] }) else {
@@ -128,14 +96,6 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
         json: HistoryReport(owner: owner, leader: peer.leader, lineage: lineage, sizeBytes: 0)))
   }
 
-  let owner = WALMetadata(nodeID: 1, clusterID: 9)
-  let metrics = MemberMetrics(rpcs: []).damage
-  let raft = RaftCore(
-    configuration: .init(id: 1, electionTicks: 10, preVote: true),
-    hardState: HardState(term: 2, commit: 0),
-    snapshot: SnapshotMetadata(), entries: [], applied: 0, confState: ConfState(),
-    generator: SeededGenerator(seed: 1)
-  ).status
   var store: any AppliedState { self }
   let (applied, lineage) = (own.index, own)
   let (revision, sizeInUseBytes): (Int64, Int64) = (5, 0)

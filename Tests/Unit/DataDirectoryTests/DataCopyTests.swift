@@ -45,9 +45,14 @@ import Testing
   }
 
   @Test func filesWithoutAnyWriteAreRedundantBesideAnyCluster() {
+    let addition = ConfChange(kind: .addNode, nodeID: 1).encoded()
     let wal = WALRecovered(
-      metadata: WALMetadata(nodeID: 1, clusterID: 9), hardState: HardState(term: 1, commit: 1),
-      snapshot: SnapshotMetadata(), entries: [Entry(term: 1, index: 1)])
+      metadata: WALMetadata(nodeID: 1, clusterID: 9), hardState: HardState(term: 1, commit: 2),
+      snapshot: SnapshotMetadata(),
+      entries: [
+        Entry(term: 1, index: 1, kind: .configurationChange, data: addition),
+        Entry(term: 1, index: 2),
+      ])
     let copy = DataCopy(store: Lineage(), storeOwner: nil, members: [], wal: wal, isWALWhole: true)
     #expect(copy.coverage(by: leader(after: 6), of: 8) == .complete)
     #expect(copy.isRedundant(beside: leader(after: 6), of: 8))

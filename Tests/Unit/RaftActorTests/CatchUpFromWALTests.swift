@@ -123,6 +123,21 @@ private struct SlowFollower {
     try test.reconnect()
     #expect(test.group.snapshotsWanted.isEmpty)
     #expect(test.group.committed[3] == test.group.committed[1])
+    #expect(test.group.core(1).members.allSatisfy { !$0.isCatchingUp })
+  }
+
+  @Test func entriesThatAnotherReadHasMissedMeanwhileAreNotSent() throws {
+    var test = try SlowFollower()
+    test.write(25)
+    test.group.drops = { _ in false }
+    test.group.tick(1)
+    let request = try #require(test.group.entriesWanted.first)
+    let other = EntryRequest(member: 2, indexes: request.indexes, bytesMax: 1, terms: request.terms)
+    let entries = try test.wal.read(request)
+    _ = test.group.with(1) { $0.entriesRead([], for: other) }
+    _ = test.group.with(1) { $0.entriesRead(entries, for: request) }
+    test.group.tick(1)
+    #expect(test.group.snapshotsWanted == [3])
   }
 
   @Test func oneSnapshotIsEnoughHoweverMuchIsWrittenMeanwhile() throws {

@@ -61,10 +61,10 @@ private struct Fixture {
     try flip(offset(of: text, in: path), in: path)
   }
 
-  func salvage() throws -> (entries: [TestEntry], losses: [StoreLoss]) {
+  func salvage(export: String? = nil) throws -> (entries: [TestEntry], losses: [StoreLoss]) {
     var losses: [StoreLoss] = []
     let saved = try Backend.salvage(
-      ReadableRecords(directory: directory), into: scratch.file("saved")
+      ReadableRecords(directory: directory), into: scratch.file("saved"), export: export
     ) { losses.append($0) }
     return (try contents(saved), losses)
   }
@@ -205,6 +205,32 @@ struct IntegrityTests {
     #expect(backend.environment.damage != nil)
   }
 
+  @Test func aCursorReportsAPageThatItCannotRead() throws {
+    let store = try Fixture()
+    let view = try store.open().makeReadView()
+    truncate(store.tree, 8_192)
+    let error = #expect(throws: BackendError.self) { try view.record(at: Revision(main: 11)) }
+    #expect(error?.description.contains("cannot be read") == true)
+  }
+
+  @Test func aSummaryOfOtherTablesIsRefused() {
+    let fields = Bytes(StoreSummary().encoded.dropLast(4))
+    for var bytes in [Bytes(fields.dropLast(16)), fields + Bytes(repeating: 0, count: 16)] {
+      bytes.appendLittleEndian(CRC32C.extend(0, bytes))
+      #expect(throws: BackendError.self) {
+        try bytes.withUnsafeBytes { try StoreSummary(decoding: $0, file: "") }
+      }
+    }
+  }
+
+  @Test func aRecordThatIsTooShortNamesNoPlaceForAValue() {
+    let record = StoredKeyValue.encode(key: [1], modRevision: 5, value: [2])
+    let encoded = record.withUnsafeBytes { record in
+      Bytes([0, 0, 0]).withUnsafeBytes { SeparatedRecord.encode(record, placedLike: $0) }
+    }
+    #expect(encoded == nil)
+  }
+
   @Test func aPageThatFailsAnAssertionOfLMDBIsAnError() throws {
     let store = try Fixture()
     let view = try store.open().makeReadView()
@@ -321,6 +347,23 @@ struct IntegrityTests {
       entries.filter { !store.written.contains($0) }.map(\.key)
         == [5, 10].map { RevisionKey.bytes(Revision(main: $0), isTombstone: true) })
     #expect(entries.count == store.written.count)
+  }
+
+  @Test(arguments: ["key 5.", "another key"])
+  func anExportReplacesALostValueOnlyWithThatOfItsKey(exportedKey: String) throws {
+    let store = try Fixture()
+    let export = store.scratch.file("export")
+    let record = StoredKeyValue.encode(key: Bytes(text: exportedKey), modRevision: 5, value: [1])
+    var batch = WriteBatch()
+    batch.putRecord(Revision(main: 5), isTombstone: false, record)
+    let source = try Backend.create(
+      directory: store.scratch.file("source"), options: BackendOptions(noSync: true))
+    try source.commit(batch, consistentIndex: 7, term: 2)
+    _ = try SnapshotFile.export(from: source.makeReadView(), to: export)
+    try store.flip("value 5.", in: store.tree)
+    let (entries, losses) = try store.salvage(export: export)
+    let fits = exportedKey == "key 5."
+    #expect(entries.contains { $0.value == record } == fits && losses.isEmpty == fits)
   }
 
   @Test func leavesBelowADamagedBranchAreSalvaged() throws {

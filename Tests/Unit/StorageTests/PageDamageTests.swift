@@ -134,6 +134,17 @@ extension Bytes {
     try expect("referred to twice", leafID, at: free + 8)
   }
 
+  @Test func aScanThatToleratesNoLossEndsAtADamagedFreeList() throws {
+    var bytes = good
+    bytes.set(UInt64(999), at: node(0, of: root(of: meta + 40)) + 16)
+    try TestFile.write(bytes, scratch.file("store/store.lmdb"))
+    let records = try ReadableRecords(directory: scratch.file("store"))
+    let stop = BackendError.corrupted(file: "", detail: "a loss")
+    #expect(throws: stop) {
+      try records.scan([.lease], lost: { (_) throws(BackendError) in throw stop }, { _, _, _ in })
+    }
+  }
+
   @Test func aFileThatIsCutShort() throws {
     for count in [100, pageBytes + 200, 3 * pageBytes] {
       let path = scratch.file("damaged")

@@ -36,6 +36,7 @@ private struct Chains {
         sign revoked 2020 2200 $ca
         sign for-code 2020 2200 $ca extendedKeyUsage=codeSigning
         sign unknown-extension 2020 2200 $ca 1.2.3.4=critical,ASN1:NULL
+        sign invalid-extension 2020 2200 $ca 2.5.29.37=ASN1:NULL
         sign no-authority 2020 2200 basicConstraints=CA:FALSE
         sign no-constraints 2020 2200
         sign may-not-sign 2020 2200 $ca keyUsage=digitalSignature
@@ -74,6 +75,7 @@ private struct Chains {
     ("early", ["root", "middle", "leaf"], "is before the certificate's validity"),
     ("for-code", ["root", "middle", "leaf"], "incompatible key usage"),
     ("unknown-extension", ["root", "middle", "leaf"], "unhandled critical extension"),
+    ("invalid-extension", ["middle"], "invalid"),
     ("revoked", ["middle", "leaf"], "revoked"),
     ("forged", ["middle", "leaf"], "unknown authority"),
     ("missing", ["root", "middle"], "unknown authority"),

@@ -271,6 +271,12 @@ def test_all_commands_see_the_same_keys(member, events, tmp_path):
     assert "late" in keys
 
 
+@pytest.mark.parametrize("events", ["bad-export etcd-txn"])
+def test_a_restore_does_not_take_the_store_for_a_database_that_etcd_has_changed(member, events, tmp_path):
+    done = apusutl("snapshot", "restore", database(member), "--skip-hash-check", "--data-dir", tmp_path / "restored")
+    assert done.returncode != 0 and "is not the last export" in done.stderr, done.stderr
+
+
 @pytest.mark.parametrize("events", ["bad-value", "bad-value no-wal", "bad-store", "cut-export"])
 def test_salvage_takes_from_the_export_what_the_store_has_lost(member, events, tmp_path):
     flags = ["--accept-loss"] * ("no-wal" in events)

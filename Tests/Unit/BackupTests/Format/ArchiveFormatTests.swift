@@ -66,6 +66,28 @@ import Testing
     for other in others { #expect(!isOwn(other), "\(other)") }
   }
 
+  @Test func aClockSampleWithAFieldOutOfRangeIsForeign() {
+    func isOwn(since: LogIndex = 5, _ name: String) -> Bool {
+      let folder = "\(Self.history.logFolder)/\(LogIndex(5).paddedHex)-\(since.hex)"
+      return ClockSample(path: "\(folder)/\(name)") != nil
+    }
+    #expect(isOwn("clock-a-0-7.info") && !isOwn(since: 6, "clock-a-0-7.info"))
+    let others = [
+      "clock-a-0.info", "clock-a-0-7.info.bak", "watch-a-0-7.info", "clock-a-0-\(Int64.max).info",
+    ]
+    for other in others { #expect(!isOwn(other), "\(other)") }
+  }
+
+  @Test func strayFilesRecordNoLoss() throws {
+    let target = CountingTarget()
+    let record = LossRecord(state: .lost, point: ArchivedPoint(Self.history, Self.position(4)))
+    try record.write(to: target)
+    for name in ["notes.txt", "lost-1.info", "lost-\(Int.max)-\(record.point.name).info"] {
+      try target.store([], as: "\(Self.history.cluster.paddedHex)/\(name)")
+    }
+    #expect(try target.lossRecords(of: Self.history.cluster) == [record])
+  }
+
   @Test func aPointHasExactlyOneName() {
     let point = ArchivedPoint(Self.history, Self.position(4))
     #expect(ArchivedPoint(cluster: 0xabc, name: point.name[...]) == point)
@@ -157,6 +179,11 @@ import Testing
   }
 
   // MARK: - The catalog
+
+  @Test func aSnapshotNeedsNoSegmentThatEndsWithIt() {
+    let catalog = Catalog(paths: [Self.name(5...9).path, Self.snapshot(9).path])
+    #expect(catalog.histories[0].ranges.map(\.segments.count) == [0])
+  }
 
   @Test func rangesBeginAtSnapshotsAndEndAtGaps() {
     let segments = [1...4, 5...9, 7...12, 5...6, 15...18, 19...22, 30...31].map { Self.name($0) }

@@ -48,6 +48,8 @@ import Testing
     ("9999w", "before 1970"),
     ("999999999w", "not understood"),
     ("1,500s", "has a comma"),
+    ("2026-03-01 14:30 +01:60", "not understood"),
+    ("2026-03-01 14:30 +24:00", "not understood"),
     ("+10m", "not understood"),
     ("03/01/2026 14:30", "not understood"),
     ("01-03-2026 14:30", "not understood"),

@@ -48,6 +48,15 @@ import Testing
     return member
   }
 
+  /// Gives all files the present time of the target.
+  private func copyFiles() throws {
+    for path in try target.paths() {
+      let file = try target.contents(of: path)
+      try target.delete(path)
+      try target.store(file, as: path)
+    }
+  }
+
   private func timeline(at reader: ArchiveTime = 100_000) throws -> Timeline {
     try Archive(target, observer: RecordingObserver()).histories(named: "")[0].timeline(
       now: Self.epoch + 1000 * reader)
@@ -99,12 +108,15 @@ import Testing
     #expect(try entries(at: 25, 1025, 2025) == expected)
   }
 
-  @Test(arguments: [-5000, 5000] as [ArchiveTime])
-  func withoutAWitnessBothSidesOfAStepBackAreRefused(error: ArchiveTime) throws {
-    hasTargetClock = false
+  /// The times of a late copy are no witness either.
+  @Test(arguments: [-5000, 5000] as [ArchiveTime], [false, true])
+  func withoutAWitnessBothSidesOfAStepBackAreRefused(error: ArchiveTime, isCopied: Bool) throws {
+    hasTargetClock = isCopied
     boot(at: 0)
     boot(at: 1000, clockError: error)
     boot(at: 2000)
+    wait(10_000)
+    if isCopied { try copyFiles() }
     #expect(try entries(at: 25, 1025, 2025) == (error < 0 ? [nil, nil, 8] : [2, nil, nil]))
     if error > 0 { #expect(try entries(at: 25, 1025, 2025, reader: 3000) == [2, nil, 8]) }
   }
@@ -145,11 +157,7 @@ import Testing
     let member = boot(at: 1000)
     wait(1000, on: member)
     write(on: member)
-    for path in try target.paths() {
-      let file = try target.contents(of: path)
-      try target.delete(path)
-      try target.store(file, as: path)
-    }
+    try copyFiles()
     #expect(try entries(at: 25, 1025) == [2, 5])
   }
 }

@@ -49,6 +49,15 @@ import Testing
     #expect(Bcrypt.verify("secret", Bytes(hash)))
   }
 
+  @Test func aClientsOwnHashEntersTheLogUnchanged() throws {
+    let request = Etcdserverpb_AuthUserChangePasswordRequest.with {
+      ($0.name, $0.hashedPassword) = ("ann", "aGFzaA==")
+    }
+    try server.call(.userChangePassword, request)
+    let proposed: (id: UInt64, request: Etcdserverpb_AuthUserChangePasswordRequest) = try proposal()
+    #expect(proposed.request.hashedPassword == request.hashedPassword)
+  }
+
   /// Members of etcd 3.4 read no hash.
   @Test func passwordsStayInClearForOldMembers() throws {
     server.member.storeStatus.membership.versions.clusterVersion = "3.4.0"

@@ -1,4 +1,6 @@
 import ApusBase
+import ApusHTTP
+import StoreActor
 import Testing
 
 @testable import ApusClientAPI
@@ -65,6 +67,19 @@ import Testing
   @Test(arguments: ["", "{", "{}", "[1]", #"{"members": 3, "time": 1, "window": 1}"#])
   func whatIsNoClusterIsRefused(figures: String) throws {
     #expect(try judge(figures).status == 400)
+  }
+
+  @Test(arguments: [("abc.7", 200), ("xyz.7", 401), ("abc", 401), ("", 401)])
+  func withUsersOnlyAValidTokenGetsAnAnswer(token: String, status: Int) throws {
+    let server = try TestServer()
+    server.enableAuth()
+    server.services.auth.tokens.apply(
+      .assigned(letters: "abc", index: 7, user: "ann"), now: server.member.now)
+    let headers = [UIPagesTests.json, HTTPField("authorization", token)]
+    let browser = server.request("POST", "/ui/judgement", headers: headers, body: Self.figures)
+    _ = server.member.takeRaftInputs()
+    server.takeAnswers()
+    #expect(browser.status == status)
   }
 
   @Test func otherPagesMayNotAsk() throws {

@@ -123,6 +123,17 @@ final class MemoryFileSystem: WALFileSystem {
 
   func content(_ path: String) -> Bytes { (try? file(path))?.live ?? [] }
 
+  /// The files of a directory whose name or content a power cut could take back.
+  func unsynced(in path: String) throws -> [String] {
+    let directory = try directory(path)
+    return Set(directory.live.keys).union(directory.durable.keys).sorted().filter { name in
+      guard case .file(let file) = directory.live[name],
+        case .file(let named) = directory.durable[name]
+      else { return true }
+      return file !== named || file.live != file.durable
+    }
+  }
+
   func setContent(_ path: String, _ bytes: Bytes) {
     guard let file = try? file(path) else { return }
     file.live = bytes
