@@ -85,6 +85,27 @@ func hasHeader(_ name: String) -> Bool {
 /// Debian 12 has only http-parser, and Arch has only its successor, llhttp.
 let httpParser = hasHeader("llhttp.h") && !hasHeader("http_parser.h") ? "CLLHTTP" : "CHTTPParser"
 
+// MARK: - Integrations of the client
+
+/// Each trait adds its namesake module to EtcdClient. SwiftPM fetches the package only if an
+/// importer enables the trait.
+let integrations: [(trait: Trait, owner: String, package: String, oldest: Version)] = [
+  (
+    .trait(name: "ServiceLifecycle", description: "The client, leases and elections as services."),
+    "swift-server", "swift-service-lifecycle", "2.13.0"
+  ),
+  (
+    .trait(
+      name: "Configuration", description: "A provider of settings that change at run time.",
+      enabledTraits: ["ServiceLifecycle"]),
+    "apple", "swift-configuration", "1.4.0"
+  ),
+  (
+    .trait(name: "Tracing", description: "A span for each call."),
+    "apple", "swift-distributed-tracing", "1.7.3"
+  ),
+]
+
 // MARK: - Targets
 
 // Each target follows those that it imports. docs/ARCHITECTURE.md says what the modules do.
@@ -263,6 +284,7 @@ let package = Package(
     + ["apus", "apusctl", "apusutl", "launcher", "apus-bench"].map {
       .executable(name: $0, targets: [targetName($0)])
     },
+  traits: Set(integrations.map(\.trait)),
   dependencies: [
     // No exact versions, because a package that imports EtcdClient inherits every requirement here.
     .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0"),
@@ -284,4 +306,13 @@ if let wanted = Context.environment["APUS_TARGETS"]?.split(separator: " "), !wan
   }
   package.targets.removeAll { !needed.contains($0.name) }
   package.products.removeAll { !needed.contains($0.name) }
+}
+
+// This follows the reduction, because SwiftPM does fetch a package that no target names.
+if let client = package.targets.first(where: { $0.name == "EtcdClient" }) {
+  for (trait, owner, name, oldest) in integrations {
+    package.dependencies.append(.package(url: "https://github.com/\(owner)/\(name)", from: oldest))
+    client.dependencies.append(
+      .product(name: trait.name, package: name, condition: .when(traits: [trait.name])))
+  }
 }

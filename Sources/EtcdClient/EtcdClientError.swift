@@ -101,6 +101,11 @@ public struct EtcdClientError: Error, Sendable, Equatable {
 
   /// Whether this is `error`, told by its text as etcd's own clients do.
   package func matches(_ error: EtcdError) -> Bool { message == error.message }
+
+  /// Whether the cause is an outage or an overload, which long-running work should outlast.
+  var isTemporary: Bool {
+    code == .unavailable || code == .deadlineExceeded || matches(.tooManyRequests)
+  }
 }
 
 extension EtcdClientError {

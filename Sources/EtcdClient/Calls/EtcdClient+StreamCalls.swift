@@ -37,15 +37,22 @@ package final class WatchStream: AsyncSequence, Sendable {
 extension EtcdClient {
   /// Starts a watch that survives lost connections and failing members: it resumes after the last
   /// revision delivered. Responses that only confirm the creation are not passed on.
+  ///
+  /// - Parameter overlaps: Asks each member for one revision more than is needed, and discards it.
+  ///   etcd before 3.4.34 and 3.5.16 omits the deletions of the revision at which it has compacted
+  ///   (`tombstone-at-compaction` in docs/compatibility.md). With the overlap, a watch that would
+  ///   start at that revision is cancelled as compacted.
   package func watch(
-    _ request: Etcdserverpb_WatchCreateRequest, requireLeader: Bool = false,
+    _ request: Etcdserverpb_WatchCreateRequest, requireLeader: Bool = false, overlaps: Bool = false,
     timeout: CallOptions.Timeout = .never
   ) throws(EtcdClientError) -> WatchStream {
-    let buffer = ResponseBuffer<Etcdserverpb_WatchResponse>(capacity: configuration.streamBufferMax)
+    let span = CallSpan(.watch)
+    let buffer = ResponseBuffer<Etcdserverpb_WatchResponse>(
+      capacity: configuration.streamBufferMax, span: span)
     let operation = WatchOperation(
       pool: core.pool, request: request, namespace: namespace,
-      requiresLeader: requireLeader || configuration.requiresLeader, deadline: deadline(timeout),
-      buffer: buffer)
+      requiresLeader: requireLeader || configuration.requiresLeader, overlaps: overlaps,
+      deadline: deadline(timeout), span: span, buffer: buffer)
     return WatchStream(responses: try start(operation, buffer)) { [core] in
       _ = core.submit { operation.requestProgress() }
     }
@@ -94,9 +101,11 @@ extension EtcdClient {
   private func download<Response: Message & Sendable>(
     _ method: EtcdMethod, _ request: some Message, _ options: CallOptions
   ) throws(EtcdClientError) -> ResponseStream<Response> {
-    let buffer = ResponseBuffer<Response>(capacity: configuration.streamBufferMax)
+    var call = try callRequest(method, request, options)
+    call.span = CallSpan(method)
+    let buffer = ResponseBuffer<Response>(capacity: configuration.streamBufferMax, span: call.span)
     let operation = CallOperation(
-      pool: core.pool, request: try callRequest(method, request, options),
+      pool: core.pool, request: call,
       onMessage: { operation, bytes in
         guard let response = try? Response(serializedBytes: RawSpan(_unsafeBytes: bytes)) else {
           return operation.cancel(EtcdClientError(.internal, "a response cannot be decoded"))
@@ -111,7 +120,10 @@ extension EtcdClient {
     _ operation: some StreamingOperation, _ buffer: ResponseBuffer<Response>
   ) throws(EtcdClientError) -> ResponseStream<Response> {
     let core = self.core
-    guard core.submit({ operation.begin() }) else { throw EtcdClientError.closed }
+    guard core.submit({ operation.begin() }) else {
+      buffer.finish(.closed)
+      throw EtcdClientError.closed
+    }
     return ResponseStream(
       buffer: buffer, resume: { _ = core.submit { operation.resume() } },
       stop: { _ = core.submit { operation.cancel(.cancelled) } })

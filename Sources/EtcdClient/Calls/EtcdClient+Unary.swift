@@ -59,7 +59,16 @@ extension EtcdClient {
   }
 
   func send<Response: Message>(_ request: CallRequest) async throws(EtcdClientError) -> Response {
-    let bytes = try await core.unary(request)
+    var request = request
+    request.span = CallSpan(request.method)
+    let bytes: [UInt8]
+    do throws(EtcdClientError) {
+      bytes = try await core.unary(request)
+    } catch {
+      request.span?.end(error)
+      throw error
+    }
+    request.span?.end(nil)
     do {
       return try Response(serializedBytes: bytes)
     } catch {

@@ -21,6 +21,8 @@ struct CallRequest: Sendable {
   var isSafe: Bool
   /// Only the deadline limits the retries.
   var isPersistent = false
+  /// Every attempt sends this span's context.
+  var span: CallSpan?
 
   init(_ method: EtcdMethod, _ payload: [UInt8]) {
     self.method = method
@@ -99,6 +101,7 @@ final class CallAttempt: @unchecked Sendable {
       token = pool.tokens.token
       fields += pool.tokens.fields
     }
+    if let span = request.span { fields += span.fields }
     if let deadline = request.deadline {
       let remaining = max(deadline - Instant.now, .nanoseconds(1))
       fields.append(

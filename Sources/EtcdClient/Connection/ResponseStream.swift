@@ -30,9 +30,12 @@ final class ResponseBuffer<Element: Sendable>: Sendable {
 
   private let state = Mutex(State())
   private let capacity: Int
+  private let span: CallSpan?
 
-  init(capacity: Int) {
+  /// - Parameter span: ends with the sequence.
+  init(capacity: Int, span: CallSpan? = nil) {
     self.capacity = max(capacity, 1)
+    self.span = span
   }
 
   /// Adds an element; false once the buffer is full: the source must stop until `next` says that
@@ -52,11 +55,12 @@ final class ResponseBuffer<Element: Sendable>: Sendable {
   /// Ends the sequence after the elements that are still buffered; nil for a regular end.
   func finish(_ error: EtcdClientError?) {
     let end: Result<Element?, EtcdClientError> = error.map { .failure($0) } ?? .success(nil)
-    let waiter = state.withLock { state -> Waiter? in
-      guard state.end == nil else { return nil }
+    let (waiter, isFirst) = state.withLock { state -> (Waiter?, Bool) in
+      guard state.end == nil else { return (nil, false) }
       state.end = end
-      return state.waiter.take()
+      return (state.waiter.take(), true)
     }
+    if isFirst { span?.end(error) }
     waiter?.resume(returning: end)
   }
 

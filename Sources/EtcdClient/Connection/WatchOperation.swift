@@ -25,7 +25,7 @@ struct WatchCursor {
   mutating func observe(_ response: Etcdserverpb_WatchResponse) {
     if let last = response.events.last {
       // Catching up, the header runs ahead of what has been delivered.
-      if !response.fragment { nextRevision = max(nextRevision, last.kv.modRevision + 1) }
+      nextRevision = max(nextRevision, last.kv.modRevision + 1)
     } else if response.created {
       observe(currentRevision: response.header.revision)
     } else if !response.canceled {
@@ -45,10 +45,16 @@ final class WatchOperation: StreamingOperation, @unchecked Sendable {
   private let request: Etcdserverpb_WatchCreateRequest
   private let namespace: KeyNamespace
   private let requiresLeader: Bool
+  private let overlaps: Bool
   private let deadline: Instant?
+  private let span: CallSpan?
   private let buffer: ResponseBuffer<Etcdserverpb_WatchResponse>
   private var cursor: WatchCursor
   private var attempt: CallAttempt?
+  /// The first revision that the reader needs from the current attempt.
+  private var firstRevision: Int64 = 0
+  /// The events of a response whose last fragment is still to come.
+  private var fragments: [Mvccpb_Event] = []
   private var reopenTimer: LoopTimer?
   private var deadlineTimer: LoopTimer?
   private var startTimer: LoopTimer?
@@ -62,13 +68,16 @@ final class WatchOperation: StreamingOperation, @unchecked Sendable {
 
   init(
     pool: ChannelPool, request: Etcdserverpb_WatchCreateRequest, namespace: KeyNamespace,
-    requiresLeader: Bool, deadline: Instant?, buffer: ResponseBuffer<Etcdserverpb_WatchResponse>
+    requiresLeader: Bool, overlaps: Bool, deadline: Instant?, span: CallSpan?,
+    buffer: ResponseBuffer<Etcdserverpb_WatchResponse>
   ) {
     self.pool = pool
     self.request = namespace.apply(to: request)
     self.namespace = namespace
     self.requiresLeader = requiresLeader
+    self.overlaps = overlaps
     self.deadline = deadline
+    self.span = span
     self.buffer = buffer
     cursor = WatchCursor(startRevision: max(request.startRevision, 0))
   }
@@ -93,12 +102,15 @@ final class WatchOperation: StreamingOperation, @unchecked Sendable {
   }
 
   private func open(avoiding member: MemberLink?) {
+    firstRevision = cursor.nextRevision
+    fragments = []
     var create = request
     // A negative start revision is sent as it is, so that the server refuses it.
-    if cursor.nextRevision > 0 { create.startRevision = cursor.nextRevision }
+    if firstRevision > 0 { create.startRevision = max(firstRevision - (overlaps ? 1 : 0), 1) }
     var call = CallRequest(
       .watch, Etcdserverpb_WatchRequest.with { $0.createRequest = create }.payload)
     call.requiresLeader = requiresLeader
+    call.span = span
     let attempt = CallAttempt(
       call, pool: pool, avoiding: member, isMovable: true, onMessage: { self.received($0) },
       onEnd: { self.attemptEnded($0) })
@@ -123,13 +135,14 @@ final class WatchOperation: StreamingOperation, @unchecked Sendable {
 
   private func received(_ bytes: UnsafeRawBufferPointer) {
     guard
-      let response = try? Etcdserverpb_WatchResponse(serializedBytes: RawSpan(_unsafeBytes: bytes))
+      var response = try? Etcdserverpb_WatchResponse(serializedBytes: RawSpan(_unsafeBytes: bytes))
     else { return finish(EtcdClientError(.internal, "a watch response cannot be decoded")) }
     if response.created, response.canceled,
       reopensWithNewToken(response.cancelReason.text(behind: " desc = "))
     {
       return
     }
+    guard response.events.isEmpty || complete(&response) else { return }
     if !response.canceled { cursor.observe(response) }
     if response.created, !response.canceled {
       isCreated = true
@@ -139,6 +152,19 @@ final class WatchOperation: StreamingOperation, @unchecked Sendable {
     }
     if !buffer.push(namespace.strip(response)) { attempt?.pause() }
     if response.canceled { finish(nil) }
+  }
+
+  /// Joins fragments and removes the overlap, so that the reader gets each revision whole and once.
+  ///
+  /// - Returns: false if no event is left to deliver now.
+  private func complete(_ response: inout Etcdserverpb_WatchResponse) -> Bool {
+    if response.fragment {
+      fragments += response.events
+      return false
+    }
+    if !fragments.isEmpty { response.events = exchange(&fragments, with: []) + response.events }
+    if overlaps { response.events.removeAll { $0.kv.modRevision < firstRevision } }
+    return !response.events.isEmpty
   }
 
   private func reopensWithNewToken(_ message: String) -> Bool {

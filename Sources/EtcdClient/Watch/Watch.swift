@@ -24,6 +24,7 @@ extension EtcdClient {
   /// Each iteration of the sequence starts a separate watch. If the connection is lost, or the
   /// member hangs or is cut off, the watch resumes at another member after the last change it
   /// delivered. No change is skipped or repeated. A slow reader causes backpressure on the server.
+  /// To get all changes of a transaction together, iterate over ``Watch/revisions``.
   ///
   /// The sequence never ends normally. It throws ``EtcdClientError/Reason/compacted`` if the
   /// changes to be delivered were compacted, and code ``EtcdClientError/Code/cancelled`` if the
@@ -36,14 +37,8 @@ extension EtcdClient {
   public func watch(
     _ keys: Keys, from revision: Int64? = nil, returnsPrevious: Bool = false
   ) -> Watch {
-    var request = Etcdserverpb_WatchCreateRequest()
-    request.key = keys.first
-    request.rangeEnd = keys.end
-    request.startRevision = revision ?? 0
+    var request = Etcdserverpb_WatchCreateRequest(keys, from: revision ?? 0)
     request.prevKv = returnsPrevious
-    // Revisions without a change of these keys count, too: a quiet watch would otherwise ask for
-    // compacted ones after a lost connection.
-    request.progressNotify = true
     return Watch(client: self, request: request)
   }
 
@@ -54,8 +49,8 @@ extension EtcdClient {
     /// The error that ends a watch.
     public typealias Failure = EtcdClientError
 
-    fileprivate let client: EtcdClient
-    fileprivate let request: Etcdserverpb_WatchCreateRequest
+    let client: EtcdClient
+    let request: Etcdserverpb_WatchCreateRequest
 
     /// Starts a watch.
     public func makeAsyncIterator() -> Iterator { Iterator(self) }
@@ -75,9 +70,7 @@ extension EtcdClient {
       ) async throws(EtcdClientError) -> Change? {
         while true {
           if let change = changes.popFirst() { return Change(change) }
-          guard let response = try await stream.get().next() else { throw .closed }
-          if response.canceled { throw EtcdClientError(cancelled: response) }
-          changes = response.events[...]
+          changes = try await stream.get().nextEvents()[...]
         }
       }
     }
@@ -111,6 +104,29 @@ extension EtcdClient {
       kind = event.type == .delete ? .delete : .put
       entry = KeyValue(event.kv)
       previous = event.hasPrevKv ? KeyValue(event.prevKv) : nil
+    }
+  }
+}
+
+extension Etcdserverpb_WatchCreateRequest {
+  init(_ keys: EtcdClient.Keys, from revision: Int64) {
+    self.init()
+    key = keys.first
+    rangeEnd = keys.end
+    startRevision = revision
+    // Revisions without a change of these keys count, too: a quiet watch would otherwise ask for
+    // compacted ones after a lost connection.
+    progressNotify = true
+  }
+}
+
+extension WatchStream {
+  /// Waits for the events of one or more whole revisions (docs/guarantees.md#watches).
+  func nextEvents() async throws(EtcdClientError) -> [Mvccpb_Event] {
+    while true {
+      guard let response = try await next() else { throw .closed }
+      if response.canceled { throw EtcdClientError(cancelled: response) }
+      if !response.events.isEmpty { return response.events }
     }
   }
 }

@@ -58,8 +58,9 @@ def extended() -> Iterator[Part]:
         ("extended.system.docs", "test_docs.py", 14, LIGHT, ""),
         ("extended.system.packages", "Deployment or test_patroni.py", 12, 1, PACKAGING),
         ("extended.system.boundaries", "Boundaries", 14, 1, ""),
-        # These two compile.
+        # These three compile.
         ("extended.system.import", "test_client.py or test_client_package.py", 4, ALONE, ""),
+        ("extended.system.service", "test_client_service.py", 9, ALONE, ""),
         ("upgrade", "test_upgrade.py", 1 if os.environ.get("APUS_PREVIOUS") else 10, ALONE, ""),
         ("extended.faults", "test_checkpoints.py or test_impatient.py", 8, LIGHT, ""),
         ("extended.system.clients", "API or Access or Limits or Tools", 20, LIGHT, ""),

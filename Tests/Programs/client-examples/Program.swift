@@ -22,6 +22,9 @@ enum Program {
     case "data": try await Checks.data(client)
     case "identities": try await Checks.identities(endpoints)
     case "churn": try await Checks.churn(endpoints)
+    case "copy": try await Following.copy(client)
+    case "unchecked-copy": try await Following.copyWithoutHealthChecks(endpoints)
+    case "revisions": try await Following.revisions(client)
     case "work": await Recorder.work(client, locks: Array(words[2...]))
     case "occupy": await Recorder.occupy(words[2], client)
     default:
@@ -38,16 +41,17 @@ enum Program {
     }
     try await GettingStartedExamples.pay(client)
     try await client.put("accounts/alice", "100")
-    try await GettingStartedExamples.pay(client)
-    try await GettingStartedExamples.pay(client)
+    try await beside({ try await WatchingExamples.seeTransactions(client) }) {
+      try await GettingStartedExamples.pay(client)
+      try await GettingStartedExamples.pay(client)
+    }
 
     try await client.put("settings/size", "5")
-    try await beside({ try await WatchingExamples.missNothing(client) }) {
-      try await client.put("settings/color", "red")
-      try await client.delete("settings/size")
+    try await beside({ try await WatchingExamples.keepACopy(client) }) {
+      try await client.commit(.then(.put("settings/color", "red"), .delete("settings/size")))
     }
-    try await beside({ try await WatchingExamples.surviveCompaction(client) }) {
-      try await client.put("settings/color", "green")
+    try await beside({ try await WatchingExamples.missNothing(client) }) {
+      try await client.commit(.then(.put("settings/color", "green"), .put("settings/size", "6")))
     }
     try await beside({ try await WatchingExamples.showOldValues(client) }) {
       try await client.put("settings/color", "blue")

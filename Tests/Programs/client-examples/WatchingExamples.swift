@@ -1,35 +1,27 @@
 import EtcdClient
 
 enum WatchingExamples {
-  private static func apply(_ settings: [String: String]) {
+  private static func apply(_ settings: [EtcdClient.Bytes: EtcdClient.Bytes]) {
     print("settings:", settings.map { "\($0)=\($1)" }.sorted().joined(separator: " "))
   }
 
-  static func missNothing(_ client: EtcdClient) async throws {
-    var settings: [String: String] = [:]
-    let current = try await client.get(.prefix("settings/"))
-    for entry in current { settings[entry.key.string] = entry.value.string }
-
-    for try await change in client.watch(.prefix("settings/"), from: current.revision + 1) {
-      switch change.kind {
-      case .put: settings[change.key.string] = change.value.string
-      case .delete: settings[change.key.string] = nil
-      }
-      apply(settings)
+  static func keepACopy(_ client: EtcdClient) async throws {
+    for try await settings in client.liveCopy(of: .prefix("settings/")) {
+      apply(settings.entries.mapValues(\.value))
     }
   }
 
-  static func surviveCompaction(_ client: EtcdClient) async throws {
-    while true {
-      let current = try await client.get(.prefix("settings/"))
-      apply(Dictionary(uniqueKeysWithValues: current.map { ($0.key.string, $0.value.string) }))
-      do {
-        for try await change in client.watch(.prefix("settings/"), from: current.revision + 1) {
-          print("\(change.key) is \(change.kind == .put ? change.value : "gone")")
-        }
-      } catch {
-        guard error.reason == .compacted else { throw error }
-      }
+  static func missNothing(_ client: EtcdClient) async throws {
+    let current = try await client.get(.prefix("settings/"))
+    let watch = client.watch(.prefix("settings/"), from: current.revision + 1)
+    for try await revision in watch.revisions {
+      print("changed together: \(revision.changes.map(\.key))")
+    }
+  }
+
+  static func seeTransactions(_ client: EtcdClient) async throws {
+    for try await revision in client.watch(.prefix("accounts/")).revisions {
+      print("changed together: \(revision.changes.map(\.key))")
     }
   }
 

@@ -10,7 +10,8 @@ import pytest
 from kit import BUILD, ROOT, Cluster, until
 from kit.certificates import Authority
 
-PAGES = ROOT / "Sources" / "EtcdClient" / "EtcdClient.docc"
+from .importing import OPTIONAL_PACKAGES, PAGES, blocks, released, unshared
+
 EXAMPLES = BUILD / "client-examples"
 PRINTED = """
 10.0.0.1:80
@@ -22,10 +23,10 @@ services/web/3 is gone
 alice has nothing
 paid
 alice has 90
-settings: settings/color=red settings/size=5
+changed together: [accounts/alice, accounts/bob]
+settings: settings/size=5
 settings: settings/color=red
-settings: settings/color=red
-settings/color is green
+changed together: [settings/color, settings/size]
 from green to blue
 serving
 services left: 0
@@ -69,10 +70,6 @@ def run(command, cluster, cwd=None):
     return done.stdout
 
 
-def blocks(text, language):
-    return re.findall(rf"^```{language}\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
-
-
 def shown():
     """The examples of pages and documentation comments, with the file that they are in."""
     for path in sorted(PAGES.glob("*.md")):
@@ -86,9 +83,10 @@ def shown():
 
 
 def test_examples_are_compiled():
-    """Each stands in Tests/Programs/client-examples, word for word, or is a program, which the last test builds."""
+    """Each stands word for word in Tests/Programs/client-examples or Examples, or is a program, which the last test builds."""
     examples = list(shown())
     compiled = "".join(path.read_text() for path in (ROOT / "Tests/Programs/client-examples").glob("*Examples.swift"))
+    compiled += "".join(path.read_text() for path in ROOT.glob("Examples/*/Sources/*/*.swift"))
     compiled += "".join(block for _, block in examples if "@main" in block)
     assert len(examples) > 25
     for name, block in examples:
@@ -171,20 +169,17 @@ def test_watch_and_lease_outlive_members(kind):
 def test_import_from_another_package(tmp_path):
     """As the first page says: a package that names this repository builds without the server, and its program runs."""
     page = (PAGES / "GettingStarted.md").read_text()
-    repository = tmp_path / "apus.git"
-    subprocess.run(["git", "clone", "-q", "--bare", ROOT, repository], check=True)
-    subprocess.run(["git", "-C", repository, "update-ref", "refs/heads/main", "HEAD"], check=True)
     package = tmp_path / "greeter"
     sources = package / "Sources" / "greeter"
     sources.mkdir(parents=True)
     manifest = next(block for block in blocks(page, "") if "dependencies" in block)
     (package / "Package.swift").write_text(
         "// swift-tools-version: 6.2\nimport PackageDescription\n\nlet package = Package(\n  name: \"greeter\",\n"
-        + manifest.replace("URL", repository.as_uri(), 1) + ")\n")
+        + released(manifest, tmp_path) + ")\n")
     (sources / "Greeter.swift").write_text(next(block for block in blocks(page, "swift") if "@main" in block))
 
     before, began = resource.getrusage(resource.RUSAGE_CHILDREN), time.monotonic()
-    done = subprocess.run(["swift", "build"], cwd=package, capture_output=True, text=True, timeout=900, check=False)
+    done = subprocess.run(["swift", "build", *unshared(tmp_path)], cwd=package, capture_output=True, text=True, timeout=900, check=False)
     assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     processor = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
@@ -193,11 +188,12 @@ def test_import_from_another_package(tmp_path):
     assert processor < 360
     built = {path.stem for path in (package / ".build" / "debug" / "Modules").glob("*.swiftmodule")}
     assert "EtcdClient" in built and not built & {"StoreActor", "RaftActor", "ApusMember", "apus"}
+    assert not OPTIONAL_PACKAGES & {path.name for path in (package / ".build" / "checkouts").iterdir()}
 
     with Cluster(("apus",)) as cluster:
         # The page's address is the one that every member has by default.
         program = (sources / "Greeter.swift").read_text()
         assert "http://127.0.0.1:2379" in program
         (sources / "Greeter.swift").write_text(program.replace("http://127.0.0.1:2379", cluster.members[0].client_url))
-        done = subprocess.run(["swift", "run"], cwd=package, capture_output=True, text=True, timeout=300, check=False)
+        done = subprocess.run(["swift", "run", *unshared(tmp_path)], cwd=package, capture_output=True, text=True, timeout=300, check=False)
         assert done.stdout == "greeting = hello, swift\n", done.stdout + done.stderr

@@ -1,11 +1,14 @@
 """A package that imports EtcdClient together with other libraries. It is resolved and planned, but not compiled."""
 
 import json
+import os
 import re
 import subprocess
 
 import pytest
 from kit import ROOT
+
+from .importing import OPTIONAL_PACKAGES
 
 # Names that an application or one of its dependencies may well give to a target.
 COMMON = ["Base", "HTTP", "TLS", "YAML", "Actors", "Observability", "Member", "Simulation", "TestSupport", "CZlib",
@@ -72,6 +75,15 @@ def test_the_client_needs_only_the_libraries_that_its_manual_names(targets):
             needed |= {each["byName"][0] for each in target["dependencies"] if "byName" in each}
     libraries = {target["name"] for target in targets if target["type"] == "system"} & needed
     assert libraries - {"CApusIntrinsics", "CApusResolver"} == {"CApusLibUV", "CApusNGHTTP2", "CApusOpenSSL", "CApusZlib"}
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("wanted", ["", "apus", "BaseTests"])
+def test_the_scripts_fetch_no_optional_package(wanted, tmp_path):
+    """The scripts build either all targets or some, which need not include the client."""
+    subprocess.run(["swift", "package", "--scratch-path", tmp_path, "resolve"], cwd=ROOT, env=os.environ | {"APUS_TARGETS": wanted}, check=True)
+    fetched = {path.name for path in (tmp_path / "checkouts").iterdir()}
+    assert "swift-protobuf" in fetched and not fetched & OPTIONAL_PACKAGES
 
 
 def test_importers_inherit_no_exact_version():
