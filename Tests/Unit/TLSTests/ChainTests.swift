@@ -45,6 +45,11 @@ private struct Chains {
         issuer="-cert $name-sound.pem -keyfile $name.key"
         openssl ca -config ca.cnf $issuer -revoke $name-revoked.pem
       done
+      openssl req -newkey rsa:512 -nodes -keyout weak.key -out weak.csr -subj /CN=weak
+      name=weak issuer="-cert root-sound.pem -keyfile root.key" ca=basicConstraints=CA:TRUE
+      sign sound 2020 2200 $ca
+      name=middle issuer="-cert weak-sound.pem -keyfile weak.key"
+      sign below-a-weak-key 2020 2200 $ca; cat weak-sound.pem >> $out
       touch middle-missing.pem; cp leaf-forged.pem root-missing.pem
       openssl ca -config ca.cnf -cert root-sound.pem -keyfile root.key -gencrl -crldays 9 -out crl.pem
       """
@@ -78,6 +83,7 @@ private struct Chains {
     ("invalid-extension", ["middle"], "invalid"),
     ("revoked", ["middle", "leaf"], "revoked"),
     ("forged", ["middle", "leaf"], "unknown authority"),
+    ("below-a-weak-key", ["middle"], "key too weak"),
     ("missing", ["root", "middle"], "unknown authority"),
     ("no-authority", ["root", "middle"], "invalid CA"),
     ("no-constraints", ["root", "middle"], "invalid CA"),

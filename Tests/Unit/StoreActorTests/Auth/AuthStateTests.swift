@@ -279,6 +279,18 @@ private func refusal(_ body: () throws(EtcdError) -> Void) -> EtcdError? {
     #expect(throws: EtcdError.authFailed) { try state.passwordHash(of: "x") }
   }
 
+  @Test func onlyRootAndATrustedCallerMayDoEverything() throws {
+    var auth = try StoredAuth.enabled()
+    try auth.addUser("u")
+    try auth.addRole("root")
+    let (state, user) = (auth.state, auth.caller("u"))
+    #expect(throws: EtcdError.permissionDenied) { try state.checkAdmin(user) }
+    try state.checkAdmin(user.trusted)
+    try state.check(user.trusted, .write, .from([0]))
+    try AuthState().checkAdmin(.anonymous)
+    #expect(try state.permissions(ofRole: "root").map(\.rangeEnd) == [Data([0])])
+  }
+
   @Test func usersWithoutPasswordKeepNone() throws {
     var auth = try StoredAuth.enabled()
     try auth.change { (state, writes) throws(EtcdError) in
