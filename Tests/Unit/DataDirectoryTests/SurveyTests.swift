@@ -127,6 +127,21 @@ final class SurveyTests {
     #expect(try importedURLs() == ["http://new:2380"])
   }
 
+  /// etcd gets that note in a snapshot from Apus, and never deletes it.
+  @Test func aTakeoverForgetsThatEtcdHasSkippedLogins() throws {
+    var note = SnapshotOverrides()
+    note.set(.cluster, BackendKey.etcdSkipsLogins, [1])
+    note.set(.meta, BackendKey.storageVersion, Bytes("3.6.0".utf8))
+    try export(Content(), to: layout.etcdStore, note)
+    let wal = WALRecovered(
+      metadata: WALMetadata(nodeID: 1, clusterID: 9), hardState: HardState(term: 2, commit: 5),
+      snapshot: SnapshotMetadata(index: 5, term: 2, confState: ConfState(voters: [1])), entries: [])
+    try EtcdImport.run(layout, wal, into: layout.store, options: options)
+    let view = try Backend.open(directory: layout.store, options: options).makeReadView()
+    let hasNote = try view.get(.cluster, BackendKey.etcdSkipsLogins) != nil
+    #expect(!hasNote)
+  }
+
   // MARK: - Failed looks
 
   /// A link to itself fails every look, also for root.

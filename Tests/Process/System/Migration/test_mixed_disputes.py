@@ -7,17 +7,7 @@ import grpc
 import pytest
 from kit import Cluster, protos
 from kit.diagnosis import doctor
-from kit.swaps import (
-    ETCDS,
-    checks_during_alarms,
-    compatible,
-    database,
-    minor_version,
-    rpc,
-    swap,
-    wait_for_version,
-    wait_until_open,
-)
+from kit.swaps import ETCDS, checks_during_alarms, compatible, minor_version, rpc, wait_for_version, wait_until_open
 from kit.users import ROOT, enable, jwt_flag, login, post
 
 from .mixed_clusters import until
@@ -180,28 +170,6 @@ def test_an_outdated_login_deletes_at_all_members_or_at_none(tmp_path):
         for member in cluster.members:
             found = rpc(member, "KV.Range", protos.load().rpc.RangeRequest(key=b"app/", range_end=b"app0"), "rootpw")
             assert [pair.key for pair in found.kvs] == [b"app/after"], member.name
-
-
-def test_a_takeover_forgets_that_etcd_has_skipped_logins(tmp_path):
-    """etcd gets that note in a snapshot, and never deletes it. The member would accept logins that the others refuse."""
-    note = b"etcdSkipsLogins"
-    cluster = Cluster(("etcd35", "apus", "apus"), flags=[*FLAGS, jwt_flag(tmp_path)])
-    etcd, *ours = cluster.members
-    for member in ours:
-        member.flags = ["--snapshot-count=5", "--snapshot-catchup-entries=1"]
-    with cluster:
-        wait_for_version(ours[0], "3.5")
-        cluster.move_leader(ours[0])
-        fill_and_raise_alarm(cluster)
-        etcd.stop()
-        for number in range(20):
-            rpc(ours[0], "Auth.RoleAdd", protos.load().rpc.AuthRoleAddRequest(name=f"role{number}"), "rootpw")
-        etcd.start()
-        until(lambda: has_secret(etcd), 60)
-        assert note in database(etcd).read_bytes()
-        etcd.stop()
-        swap(etcd, "apus")
-        assert has_secret(etcd) and note not in etcd.store_tree.read_bytes()
 
 
 def test_etcd_repeats_the_deletions_that_have_raced_a_change_of_roles():
