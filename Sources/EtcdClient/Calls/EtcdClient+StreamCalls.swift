@@ -26,6 +26,11 @@ package final class WatchStream: AsyncSequence, Sendable {
     try await responses.next()
   }
 
+  /// The events that have arrived already.
+  func takeBufferedEvents() -> [Mvccpb_Event] {
+    responses.takeBuffered { !$0.canceled }.flatMap(\.events)
+  }
+
   package func makeAsyncIterator() -> Iterator { responses.makeAsyncIterator() }
 
   /// Asks the server for a progress response, which it sends only if the watch is caught up.
@@ -42,9 +47,11 @@ extension EtcdClient {
   ///   etcd before 3.4.34 and 3.5.16 omits the deletions of the revision at which it has compacted
   ///   (`tombstone-at-compaction` in docs/compatibility.md). With the overlap, a watch that would
   ///   start at that revision is cancelled as compacted.
+  /// - Parameter followsRead: The store has had the revision before the start. If it turns out to be
+  ///   at an earlier one, it was restored, and the watch fails with `futureRevision`.
   package func watch(
     _ request: Etcdserverpb_WatchCreateRequest, requireLeader: Bool = false, overlaps: Bool = false,
-    timeout: CallOptions.Timeout = .never
+    followsRead: Bool = false, timeout: CallOptions.Timeout = .never
   ) throws(EtcdClientError) -> WatchStream {
     let span = CallSpan(.watch)
     let buffer = ResponseBuffer<Etcdserverpb_WatchResponse>(
@@ -52,7 +59,7 @@ extension EtcdClient {
     let operation = WatchOperation(
       pool: core.pool, request: request, namespace: namespace,
       requiresLeader: requireLeader || configuration.requiresLeader, overlaps: overlaps,
-      deadline: deadline(timeout), span: span, buffer: buffer)
+      followsRead: followsRead, deadline: deadline(timeout), span: span, buffer: buffer)
     return WatchStream(responses: try start(operation, buffer)) { [core] in
       _ = core.submit { operation.requestProgress() }
     }

@@ -26,6 +26,11 @@ final class ResponseBuffer<Element: Sendable>: Sendable {
       }
       return element
     }
+
+    /// Returns true once after the buffer has been full.
+    mutating func isRelieved(_ capacity: Int) -> Bool {
+      count <= capacity / 2 && exchange(&isFull, with: false)
+    }
   }
 
   private let state = Mutex(State())
@@ -80,13 +85,18 @@ final class ResponseBuffer<Element: Sendable>: Sendable {
     return (result, false)
   }
 
+  /// Takes the leading elements that satisfy `condition`, without waiting.
+  func take(while condition: (Element) -> Bool) -> (elements: [Element], hasRoomAgain: Bool) {
+    state.withLock { state in
+      let taken = Array(state.elements[state.head...].prefix(while: condition))
+      state.elements.removeFirst(exchange(&state.head, with: 0) + taken.count)
+      return (taken, state.isRelieved(capacity))
+    }
+  }
+
   private func takeReady() -> (Result<Element?, EtcdClientError>, hasRoomAgain: Bool)? {
     state.withLock { state in
-      if let element = state.pop() {
-        let isRelieved = state.isFull && state.count <= capacity / 2
-        if isRelieved { state.isFull = false }
-        return (.success(element), isRelieved)
-      }
+      if let element = state.pop() { return (.success(element), state.isRelieved(capacity)) }
       return state.end.map { ($0, false) }
     }
   }
@@ -129,6 +139,13 @@ package final class ResponseStream<Element: Sendable>: AsyncSequence, Sendable {
     }
     if hasRoomAgain { resume() }
     return try result.get()
+  }
+
+  /// The leading responses that have arrived already and satisfy `condition`.
+  func takeBuffered(while condition: (Element) -> Bool) -> [Element] {
+    let (elements, hasRoomAgain) = buffer.take(while: condition)
+    if hasRoomAgain { resume() }
+    return elements
   }
 
   /// Ends the call. A reader gets what is buffered, then the error `context canceled`.

@@ -46,6 +46,7 @@ final class WatchOperation: StreamingOperation, @unchecked Sendable {
   private let namespace: KeyNamespace
   private let requiresLeader: Bool
   private let overlaps: Bool
+  private let followsRead: Bool
   private let deadline: Instant?
   private let span: CallSpan?
   private let buffer: ResponseBuffer<Etcdserverpb_WatchResponse>
@@ -58,7 +59,7 @@ final class WatchOperation: StreamingOperation, @unchecked Sendable {
   private var reopenTimer: LoopTimer?
   private var deadlineTimer: LoopTimer?
   private var startTimer: LoopTimer?
-  private var startQuery: CallOperation?
+  private var revisionQuery: CallOperation?
   private var operationID: UInt64 = 0
   private var isFinished = false
   private var isCreated = false
@@ -68,7 +69,7 @@ final class WatchOperation: StreamingOperation, @unchecked Sendable {
 
   init(
     pool: ChannelPool, request: Etcdserverpb_WatchCreateRequest, namespace: KeyNamespace,
-    requiresLeader: Bool, overlaps: Bool, deadline: Instant?, span: CallSpan?,
+    requiresLeader: Bool, overlaps: Bool, followsRead: Bool, deadline: Instant?, span: CallSpan?,
     buffer: ResponseBuffer<Etcdserverpb_WatchResponse>
   ) {
     self.pool = pool
@@ -76,6 +77,7 @@ final class WatchOperation: StreamingOperation, @unchecked Sendable {
     self.namespace = namespace
     self.requiresLeader = requiresLeader
     self.overlaps = overlaps
+    self.followsRead = followsRead
     self.deadline = deadline
     self.span = span
     self.buffer = buffer
@@ -122,14 +124,32 @@ final class WatchOperation: StreamingOperation, @unchecked Sendable {
   /// changes until the watch is moved would be missed, so another member is asked for the revision.
   private func queryStartRevision() {
     guard cursor.nextRevision == 0 else { return }
-    let query = CallRequest(.range, Etcdserverpb_RangeRequest(counting: request.key).payload)
-    let operation = CallOperation(pool: pool, unary: query, avoiding: attempt?.member) { outcome in
+    queryRevision(avoiding: attempt?.member) { self.cursor.observe(currentRevision: $0) }
+  }
+
+  /// A member that lacks a revision which the reader has seen may only lag. A linearizable read tells.
+  private func checkForRestore(seen: Int64) {
+    queryRevision(isPersistent: true) { current in
+      if current < seen {
+        self.finish(EtcdClientError(.outOfRange, EtcdError.futureRevision.message))
+      }
+    }
+  }
+
+  private func queryRevision(
+    avoiding member: MemberLink? = nil, isPersistent: Bool = false,
+    then use: @escaping (Int64) -> Void
+  ) {
+    var query = CallRequest(.range, Etcdserverpb_RangeRequest(counting: request.key).payload)
+    query.isPersistent = isPersistent
+    let operation = CallOperation(pool: pool, unary: query, avoiding: member) { outcome in
       guard let bytes = try? outcome.get(),
         let response = try? Etcdserverpb_RangeResponse(serializedBytes: bytes)
       else { return }
-      self.cursor.observe(currentRevision: response.header.revision)
+      use(response.header.revision)
     }
-    startQuery = operation
+    revisionQuery?.cancel(.cancelled)
+    revisionQuery = operation
     operation.begin()
   }
 
@@ -148,6 +168,8 @@ final class WatchOperation: StreamingOperation, @unchecked Sendable {
       isCreated = true
       logins = 0
       leaderlessSince = nil
+      let seen = firstRevision - 1
+      if followsRead, response.header.revision < seen { checkForRestore(seen: seen) }
       return
     }
     if !buffer.push(namespace.strip(response)) { attempt?.pause() }
@@ -212,7 +234,7 @@ final class WatchOperation: StreamingOperation, @unchecked Sendable {
     reopenTimer.take()?.cancel()
     deadlineTimer.take()?.cancel()
     startTimer.take()?.cancel()
-    startQuery.take()?.cancel(.cancelled)
+    revisionQuery.take()?.cancel(.cancelled)
     attempt.take()?.cancel()
     pool.remove(operationID)
   }

@@ -29,9 +29,10 @@
       private let ttl: Duration
       private let work: @Sendable (Lease) async throws -> Void
 
-      /// - Parameter work: Runs once for each lease, and is cancelled before that lease can expire.
-      ///   If it returns, the lease is kept. If it throws the client's error for an outage, the
-      ///   service starts again with a new lease. Other errors end the service.
+      /// - Parameter work: Runs once for each lease, and is cancelled before that lease can expire,
+      ///   unless the process is paused. If it returns, the lease is kept. If it throws
+      ///   `CancellationError`, or the client's error for an outage or a full store, the service
+      ///   starts again with a new lease. Other errors end the service.
       public init(
         client: EtcdClient, ttl: Duration = .seconds(10),
         work: @escaping @Sendable (Lease) async throws -> Void
@@ -66,8 +67,10 @@
       /// - Parameters:
       ///   - candidate: The value that observers see, such as this program's address.
       ///   - work: Runs each time this program becomes the leader, and is cancelled before its
-      ///     lease can expire. If it returns, the leadership is kept. If it throws the client's
-      ///     error for an outage, the service campaigns again. Other errors end the service.
+      ///     lease can expire. A paused process learns that too late, so guard writes with
+      ///     ``HeldKey/isHeld``. If the work returns, the leadership is kept. If it throws
+      ///     `CancellationError`, or the client's error for an outage or a full store, the service
+      ///     campaigns again. Other errors end the service.
       public init(
         client: EtcdClient, election name: some BytesConvertible, candidate: some BytesConvertible,
         ttl: Duration = .seconds(10), work: @escaping @Sendable (HeldKey) async throws -> Void
@@ -100,7 +103,7 @@
       }
     }
 
-    /// Runs `attempt` again after an outage or a lost lease, and cancels it at a graceful shutdown.
+    /// Runs `attempt` again after an outage, a full store or a lost lease, and cancels it at a graceful shutdown.
     func repeatUntilShutdown(_ attempt: @escaping @Sendable () async throws -> Void) async throws {
       try await cancelWhenGracefulShutdown { [logger = configuration.logger] in
         // Work that handles the shutdown itself may end before the cancellation arrives.
@@ -108,19 +111,24 @@
         while !isEnding {
           do {
             try await attempt()
-          } catch let error as EtcdClientError
-            where error.isTemporary || error.reason == .leaseLost || error.reason == .leaseNotFound
-          {
-            logger.info("service interrupted; starting again", metadata: ["error": "\(error)"])
-            // Keeps work that fails at once from flooding the cluster with leases.
-            try? await Task.sleep(for: .milliseconds(500))
           } catch let error as EtcdClientError where error.code == .cancelled && isEnding {
             return
-          } catch is CancellationError where isEnding {
-            return
+          } catch  where error is CancellationError || (error as? EtcdClientError)?.mayPass == true
+          {
+            if isEnding { return }
+            logger.warning("service interrupted; starting again", metadata: ["error": "\(error)"])
+            // Keeps work that fails at once from flooding the cluster with leases.
+            try? await Task.sleep(for: .milliseconds(500))
           }
         }
       }
+    }
+  }
+
+  extension EtcdClientError {
+    /// An operator cures a full store, and the program can serve reads meanwhile.
+    fileprivate var mayPass: Bool {
+      isTemporary || [.leaseLost, .leaseNotFound, .noSpace].contains(reason)
     }
   }
 #endif

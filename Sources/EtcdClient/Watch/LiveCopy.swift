@@ -16,6 +16,9 @@ extension EtcdClient {
   /// skipped. The copy outlasts compactions and outages, and leaves a member that is cut off if the
   /// client has another endpoint. While no member has a leader, it waits.
   ///
+  /// After a restore, the copy lists the keys again. It cannot notice a restored store that has already
+  /// passed the copy's revision, unless the restore has marked the history as compacted.
+  ///
   /// Each iteration of the sequence keeps a separate copy. It never ends normally. It throws code
   /// ``EtcdClientError/Code/cancelled`` if the reading task is cancelled, and errors that waiting
   /// cannot cure, such as ``EtcdClientError/Reason/permissionDenied``.
@@ -85,10 +88,12 @@ extension EtcdClient.LiveCopy {
     public mutating func next(
       isolation actor: isolated (any Actor)?
     ) async throws(EtcdClientError) -> State? {
-      while true {
+      while !Task.isCancelled {
         do throws(EtcdClientError) {
           if let revision = state?.revision {
-            let events = try await watch(after: revision).nextEvents()
+            let stream = try watch(after: revision)
+            // Skipping states keeps a slow reader from falling behind.
+            let events = try await stream.nextEvents() + stream.takeBufferedEvents()
             state?.apply(events)
           } else {
             state = try await list()
@@ -96,12 +101,15 @@ extension EtcdClient.LiveCopy {
           return state
         } catch {
           stream = nil
-          guard error.reason == .compacted || error.isTemporary else { throw error }
+          guard [.compacted, .futureRevision].contains(error.reason) || error.isTemporary else {
+            throw error
+          }
           client.configuration.logger.info(
             "live copy interrupted; retrying", metadata: ["error": "\(error)"])
           if error.isTemporary { try? await Task.sleep(for: Self.retryDelay) } else { state = nil }
         }
       }
+      throw .cancelled
     }
 
     /// The read is linearizable, so not even a lagging member returns an older state.
@@ -115,7 +123,7 @@ extension EtcdClient.LiveCopy {
     private mutating func watch(after revision: Int64) throws(EtcdClientError) -> WatchStream {
       if let stream { return stream }
       let request = Etcdserverpb_WatchCreateRequest(keys, from: revision + 1)
-      let opened = try client.watch(request, requireLeader: true, overlaps: true)
+      let opened = try client.watch(request, requireLeader: true, overlaps: true, followsRead: true)
       stream = opened
       return opened
     }

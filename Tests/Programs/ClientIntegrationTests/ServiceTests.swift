@@ -60,6 +60,20 @@ import Testing
     }
   }
 
+  @Test func aLeaderThatGivesUpCampaignsAgain() async throws {
+    let (client, tokens) = (try connect(), Mailbox<Int64>())
+    let election = EtcdClient.ElectionService(
+      client: client, election: "leader", candidate: "a", ttl: .seconds(600)
+    ) { leadership in
+      tokens.send(leadership.fencingToken)
+      throw CancellationError()
+    }
+    try await running(election) {
+      let (first, second) = (try #require(await tokens.next()), try #require(await tokens.next()))
+      #expect(first < second)
+    }
+  }
+
   @Test func aLeaderWhoseKeyIsDeletedStopsAndCampaignsAgain() async throws {
     let (client, events) = (try connect(), Mailbox<String>())
     let election = EtcdClient.ElectionService(

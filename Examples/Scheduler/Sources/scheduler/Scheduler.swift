@@ -7,13 +7,21 @@
 
 import Configuration
 import EtcdClient
+import Foundation
 import Hummingbird
 import Logging
 import ServiceLifecycle
 
 @main
 struct Scheduler {
-  static func main() async throws {
+  static func main() async {
+    do { try await serve() } catch {
+      Logger(label: "scheduler").critical("\(error)")
+      exit(1)
+    }
+  }
+
+  static func serve() async throws {
     let environment = ConfigReader(provider: EnvironmentVariablesProvider())
     let endpoints = try environment.requiredStringArray(forKey: "etcdctl.endpoints")
     let host = environment.string(forKey: "http.host", default: "127.0.0.1")
@@ -21,7 +29,10 @@ struct Scheduler {
     let ttl = Duration.seconds(environment.int(forKey: "lease.seconds", default: 10))
     let address = "\(host):\(port)"
     let logger = Logger(label: address)
-    let client = try EtcdClient(endpoints: endpoints).with(namespace: "scheduler/")
+    var configuration = EtcdClient.Configuration()
+    configuration.logger = logger
+    let client = try EtcdClient(endpoints: endpoints, configuration: configuration).with(
+      namespace: "scheduler/")
 
     let provider = try await EtcdProvider(client: client, prefix: "settings/")
     let settings = ConfigReader(provider: provider)
@@ -52,7 +63,7 @@ struct Scheduler {
     return router
   }
 
-  /// Cancellation ends this before another copy can lead.
+  /// Cancellation ends this before another copy can lead, unless this process is paused.
   static func runJobs(
     _ client: EtcdClient, _ leadership: EtcdClient.HeldKey, _ settings: ConfigReader,
     _ logger: Logger
@@ -61,8 +72,10 @@ struct Scheduler {
     defer { logger.info("ceased to lead") }
     while true {
       let job = Job(settings.snapshot())
-      // The condition also stops a process that was paused for longer than its lease.
-      try await client.commit(.if(leadership.isHeld).then(.put("last-run", job.description)))
+      // The condition stops a process that was paused for longer than its lease.
+      let run = try await client.commit(
+        .if(leadership.isHeld).then(.put("last-run", job.description)))
+      guard run.succeeded else { throw CancellationError() }
       try await Task.sleep(for: .seconds(settings.int(forKey: "pause.seconds", default: 1)))
     }
   }

@@ -1,6 +1,7 @@
 """EtcdClient's live copy and its watch of whole revisions, while members fail, lag and compact."""
 
 import contextlib
+import shutil
 import signal
 import subprocess
 
@@ -101,6 +102,21 @@ def test_a_restart_and_a_compaction(kind, api, tmp_path):
             assert revisions.seen() == [*list(store.states.items())[:-1], (store.revision + 1, "is the oldest")]
             store.change(member)
             copy.reach(store)
+
+
+def test_the_copy_follows_a_store_that_has_gone_back(api, tmp_path):
+    with Cluster(("apus",)) as cluster:
+        member, store = cluster.members[0], Store(api)
+        for _ in range(5):
+            store.change(member)
+        with follow("copy", [member], tmp_path) as copy:
+            copy.reach(store)
+            member.kill()
+            shutil.rmtree(member.data)
+            member.start().wait_ready()
+            store = Store(api)
+            store.change(member)
+            until(lambda: copy.seen()[-1] == (store.revision, state(1)), 30, "state of the new store", details=copy.seen)
 
 
 def test_a_revision_that_is_larger_than_any_request(api, tmp_path):
