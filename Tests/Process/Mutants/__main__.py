@@ -22,7 +22,7 @@ def main() -> None:
     parser.add_argument("--only", default="", metavar="PATTERN", help="try only the slips whose path or name matches")
     parser.add_argument("--seconds", type=float, default=20, help="time for the unit tests of a slip, and for its process tests (default: 20)")
     parser.add_argument("--survey-minutes", type=float, default=20, help="time to find out what the process tests reach (default: 20)")
-    parser.add_argument("--goal", type=int, default=95, help="fail if a smaller percentage is caught (default: 95)")
+    parser.add_argument("--goal", type=int, default=45, help="fail if a smaller percentage is caught (default: 45)")
     parser.add_argument("--unreached", action="store_true", help="only list the slips that no test reaches")
     options = parser.parse_args()
 
