@@ -124,29 +124,31 @@ final class WatchOperation: StreamingOperation, @unchecked Sendable {
   /// changes until the watch is moved would be missed, so another member is asked for the revision.
   private func queryStartRevision() {
     guard cursor.nextRevision == 0 else { return }
-    queryRevision(avoiding: attempt?.member) { self.cursor.observe(currentRevision: $0) }
+    queryRevision(avoiding: attempt?.member) { current in
+      if let current { self.cursor.observe(currentRevision: current) }
+    }
   }
 
   /// A member that lacks a revision which the reader has seen may only lag. A linearizable read tells.
+  /// If that fails, the reader had better read again too.
   private func checkForRestore(seen: Int64) {
     queryRevision(isPersistent: true) { current in
-      if current < seen {
+      if current ?? 0 < seen {
         self.finish(EtcdClientError(.outOfRange, EtcdError.futureRevision.message))
       }
     }
   }
 
+  /// - Parameter use: gets nil if the read fails, and is not called if it is cancelled.
   private func queryRevision(
     avoiding member: MemberLink? = nil, isPersistent: Bool = false,
-    then use: @escaping (Int64) -> Void
+    then use: @escaping (Int64?) -> Void
   ) {
     var query = CallRequest(.range, Etcdserverpb_RangeRequest(counting: request.key).payload)
     query.isPersistent = isPersistent
     let operation = CallOperation(pool: pool, unary: query, avoiding: member) { outcome in
-      guard let bytes = try? outcome.get(),
-        let response = try? Etcdserverpb_RangeResponse(serializedBytes: bytes)
-      else { return }
-      use(response.header.revision)
+      if case .failure(.cancelled) = outcome { return }
+      use((try? Etcdserverpb_RangeResponse(serializedBytes: outcome.get()))?.header.revision)
     }
     revisionQuery?.cancel(.cancelled)
     revisionQuery = operation

@@ -79,7 +79,8 @@ extension LeaseSession {
     return isLost ? nil : owned
   }
 
-  /// Also returns if the revision has been compacted, so the caller has to read again.
+  /// Also returns if the revision has been compacted, or a restore has undone it, so the caller
+  /// has to read again.
   private func waitForDeletion(
     of key: Data, from revision: Int64, _ timeout: CallOptions.Timeout
   ) async throws(EtcdClientError) {
@@ -87,10 +88,14 @@ extension LeaseSession {
     create.key = key
     create.startRevision = revision
     create.filters = [.noput]
-    let stream = try client.watch(create, timeout: timeout)
-    while let response = try await stream.next() {
-      if !response.events.isEmpty || response.compactRevision != 0 { return }
-      if response.canceled { throw EtcdClientError(.unknown, response.cancelReason) }
+    let stream = try client.watch(create, followsRead: true, timeout: timeout)
+    do throws(EtcdClientError) {
+      while let response = try await stream.next() {
+        if !response.events.isEmpty || response.compactRevision != 0 { return }
+        if response.canceled { throw EtcdClientError(.unknown, response.cancelReason) }
+      }
+    } catch {
+      guard error.reason == .futureRevision else { throw error }
     }
   }
 }

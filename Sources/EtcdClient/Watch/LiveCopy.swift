@@ -16,7 +16,8 @@ extension EtcdClient {
   /// skipped. The copy outlasts compactions and outages, and leaves a member that is cut off if the
   /// client has another endpoint. While no member has a leader, it waits.
   ///
-  /// After a restore, the copy lists the keys again. It cannot notice a restored store that has already
+  /// After a restore, the copy lists the keys again, and its revision can go back.
+  /// It cannot notice a restored store that has already
   /// passed the copy's revision, unless the restore has marked the history as compacted.
   ///
   /// Each iteration of the sequence keeps a separate copy. It never ends normally. It throws code
@@ -92,7 +93,7 @@ extension EtcdClient.LiveCopy {
         do throws(EtcdClientError) {
           if let revision = state?.revision {
             let stream = try watch(after: revision)
-            // Skipping states keeps a slow reader from falling behind.
+            // Skipping states helps a slow reader to keep up.
             let events = try await stream.nextEvents() + stream.takeBufferedEvents()
             state?.apply(events)
           } else {

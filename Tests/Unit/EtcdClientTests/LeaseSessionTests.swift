@@ -63,8 +63,10 @@ private final class Queue: Sendable {
     case "/etcdserverpb.Watch/Watch":
       let create = try Etcdserverpb_WatchRequest(serializedBytes: message).createRequest
       note("watch \(String(decoding: create.key, as: UTF8.self)) \(create.startRevision)")
-      call.send(
-        message: try Etcdserverpb_WatchResponse.with { $0.created = true }.serializedBytes())
+      let created = Etcdserverpb_WatchResponse.with {
+        ($0.created, $0.header.revision) = (true, 20)
+      }
+      call.send(message: try created.serializedBytes())
       if create.key == Data("L/silent".utf8) { return }
       var response = Etcdserverpb_WatchResponse()
       response.events = [.with { ($0.type, $0.kv) = (.delete, entry("", created: 0)) }]
@@ -110,6 +112,20 @@ private final class Queue: Sendable {
       queue.seen.withLock { $0 } == [
         "range L/ 6", "watch L/b 9", "range L/ 6", "watch L/a 12", "range L/ 6", "range L/10 0",
       ])
+  }
+
+  /// The watch would miss the deletion, because the store has gone back to an earlier revision.
+  @Test func whoWaitsLooksAgainAfterARestore() async throws {
+    let queue = Queue(
+      oldest: "L/silent",
+      ranges: [
+        range(110, entry("L/silent", created: 6)), range(20), range(20),
+        range(21, entry("L/10", created: 7)),
+      ])
+    let server = try queue.serve()
+    defer { server.stop() }
+    let session = try await LeaseSession(try EtcdClient(endpoints: [server.endpoint]), ttl: 60)
+    #expect(try await session.acquire(Data("L".utf8))?.revision == 21)
   }
 
   @Test func aKeyThatIsGoneOwnsNothing() async throws {
