@@ -35,3 +35,10 @@ def test_the_sync_of_a_later_step_does_not_count_for_a_mark(calls, is_late):
 def test_only_writing_the_same_bytes_again_makes_up_for_a_failed_sync(offset, is_lost):
     calls = [("write", 0), ("failed-sync", ""), ("write", offset), ("sync", ""), ("done", "")]
     assert bool(durability.violations("".join(f"1\t{event}\t/file\t{detail}\n" for event, detail in calls))) == is_lost
+
+
+@pytest.mark.parametrize("again, is_lost", [([], True), ([("link", "/second/file", "/file")], True),
+                                            ([("link", "/second/file", "/file"), ("sync", "/second", "")], False)])
+def test_only_a_synced_link_makes_up_for_one_whose_sync_has_failed(again, is_lost):
+    calls = [("link", "/first/file", "/file"), ("failed-sync", "/first", ""), *again, ("delete", "/file", "")]
+    assert bool(durability.violations("".join("\t".join(("1", *call)) + "\n" for call in calls))) == is_lost
