@@ -63,9 +63,8 @@ class Disk:
         # The offsets of the writes since a file's last sync, and of those that a failed sync has lost.
         self.unsynced: dict[str, set[int]] = {}
         self.lost: dict[str, set[int]] = {}
-        # The newest link to each file, and what has failed to sync.
+        # The newest link to each file.
         self.links: dict[str, str] = {}
-        self.failed: set[str] = set()
         self.last_segment = ""
         self.violations: list[str] = []
 
@@ -82,7 +81,6 @@ class Disk:
             self.unsynced.pop(path, None)
             self.names = {name: each for name, each in self.names.items() if posixpath.dirname(name) != path}
         elif event == "failed-sync":
-            self.failed.add(path)
             if path in self.contents:
                 self.contents[path] = change
                 self.lost.setdefault(path, set()).update(self.unsynced.pop(path, ()))
@@ -128,9 +126,8 @@ class Disk:
             for changes, moved in ((self.contents, contents), (self.names, names)):
                 changes.update({path + name[len(source):]: each for name, each in moved.items()})
         else:
-            # After a failed sync, another attempt links the file into a new folder, and no longer relies on the first link.
-            if posixpath.dirname(earlier := self.links.get(source, "")) in self.failed:
-                self.names.pop(earlier, None)
+            # After a failure, another attempt links the file into a new folder, and no longer relies on the first link.
+            self.names.pop(self.links.get(source, ""), None)
             self.links[source] = path
         self.names[path] = change
 
