@@ -24,6 +24,7 @@ EXCEPTIONS = [
     ("", r"/store\.lock$|-lock$", "Locks and LMDB's table of readers end with their process."),
     ("", r"/apus-replay-\w+", "A replay begins again after a crash. Its result is synced after it has left this folder."),
     ("", r"/repairs\.json(\.tmp)?$", "A power cut that loses it only allows a few more attempts to repair."),
+    ("deletion name", r"/contents\.json$", "A copy that has lost this description is never deleted as redundant."),
     ("commit", r"/store\.lmdb\.tmp$", "The copy of a defragmentation is not in use before it is synced and renamed."),
     ("link content", r"/wal/[^/]+\.wal$", "The store links a segment that is still written, and refers only to its synced part."),
     ("done name", r"/wal/\d+\.tmp$", "The spare segment is empty, and the next start makes another."),
