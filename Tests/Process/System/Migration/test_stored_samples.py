@@ -12,7 +12,7 @@ from kit import BUILD, ROOT, crashes
 
 SAMPLES = ROOT / "Tests/Process/System/samples"
 # A sample needs about a hundred logins, so CI opens only that of the last release.
-NEWEST = "data-eefae79.tar.xz"
+NEWEST = "data-e0cf6b6.tar.xz"
 OLDER = sorted({path.name for path in SAMPLES.glob("data-*.tar.*")} - {NEWEST})
 # The samples' members have fixed ports, which other tests may be using. No member outlives the PID namespace.
 ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
