@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import os
 import resource
 import socket
 import sys
@@ -10,7 +11,9 @@ import crowds
 from lockstep import LockstepCluster, counts
 
 # How many times as much each step may cost beside ten times as many.
-ALLOWED = {"idle second": 2, "scrape": 15, "removal": 15}
+ALLOWED = {"idle second": 2, "scrape": 1.2, "removal": 15}
+# A scrape may grow only with what has series of its own. Before Linux 6.2, it must also list the descriptors.
+SCRAPED = {crowds.quotas} | (set() if os.stat("/proc/self/fd").st_size else {crowds.connections})
 
 
 def scrape(cluster):
@@ -60,7 +63,7 @@ def main():
             if only and crowd.__name__ not in only:
                 continue
             few, many = measure(cluster, crowd, count), measure(cluster, crowd, 10 * count)
-            for step, allowed in ALLOWED.items():
+            for step, allowed in (ALLOWED | ({"scrape": 15} if crowd in SCRAPED else {})).items():
                 is_over = many[step] > allowed * few[step]
                 print(f"{count:4} {crowd.__name__:18}{step:12}{few[step]:14,}{many[step]:15,}{many[step] / few[step]:6.1f}x"
                       + (f"  OVER {allowed}x" if is_over else ""), flush=True)

@@ -1,5 +1,6 @@
 import ApusBase
 import Glibc
+import Synchronization
 
 /// What the kernel knows about this process, read from /proc at each scrape.
 public enum ProcessMetrics {
@@ -25,9 +26,15 @@ public enum ProcessMetrics {
       "process_start_time_seconds",
       "Start time of the process since unix epoch in seconds.", kind: .gauge
     ) { start }
+    // Counting can be slow, so the first of the two gauges in a scrape leaves its count to the other.
+    let counted = Mutex<Int?>(nil)
     for (used, most) in [("process_open_fds", "process_max_fds"), ("os_fd_used", "os_fd_limit")] {
       registry.computed(used, "Number of open file descriptors.", kind: .gauge) {
-        openDescriptors().map(Double.init)
+        counted.withLock { count in
+          if let first = count.take() { return Double(first) }
+          count = openDescriptors()
+          return count.map(Double.init)
+        }
       }
       registry.computed(most, "Maximum number of open file descriptors.", kind: .gauge) {
         limit(RLIMIT_NOFILE)
@@ -80,8 +87,12 @@ public enum ProcessMetrics {
   }
 
   public static func openDescriptors() -> Int? {
-    // All but the descriptor of this very listing.
-    (try? Directory.names("/proc/self/fd")).map { $0.count - 1 }
+    // Since Linux 6.2, the folder's size is that number, and before it is 0 ("/proc/<pid>/fd" in
+    // the kernel's Documentation/filesystems/proc.rst).
+    let folder = "/proc/self/fd"
+    if let size = try? FileStatus(folder)?.byteCount, size > 0 { return size }
+    // The listing includes its own descriptor.
+    return (try? Directory.names(folder)).map { $0.count - 1 }
   }
 
   /// The text of a file that has no size, as those below /proc; nil if it cannot be read.
