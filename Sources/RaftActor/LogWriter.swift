@@ -160,8 +160,8 @@ public actor LogWriter {
   private func flush(sync: Bool, markEncoding: Duration?) throws(WALError) {
     let bytes = log.pendingBytes
     let start = Instant.now
-    var isOnDisk = false
-    if sync { isOnDisk = try log.writeForSync() } else { try log.flush(sync: false, marks: false) }
+    let isOnDisk = syncs ? try log.writeToDisk() : false
+    if !sync { try log.flush(sync: false, marks: false) }
     let written = Instant.now
     host.measured(.wrote(bytes: bytes, took: written - start))
     guard sync else { return }

@@ -1,6 +1,8 @@
-// Small batches that are synced immediately are written with `O_DIRECT`. Going through the page
-// cache takes up to 25% longer, and 25% more CPU time. A direct write still needs a sync to
-// become durable.
+// Small batches are written with `O_DIRECT`. Going through the page cache takes up to 25% longer,
+// and 25% more CPU time. A direct write still needs a sync to become durable.
+//
+// That includes a commit index which needs no sync. A cached write would first read the block that
+// the last direct write has evicted, and the next direct write would wait for its write-back.
 extension WriteAheadLog {
   /// A second descriptor of the tail segment, opened with `O_DIRECT`.
   enum DirectTail {

@@ -164,7 +164,7 @@ public final class WriteAheadLog {
   ///   flush resumes where this one stopped.
   public func flush(sync: Bool, marks: Bool = true) throws(WALError) {
     try guarded { () throws(WALError) in
-      try writePending(syncFollows: sync)
+      try writePending(prefersDirect: sync)
       if sync { try syncTail() }
       sharePlaces()
       if marks { try writeDueMark() }
@@ -172,10 +172,10 @@ public final class WriteAheadLog {
     }
   }
 
-  /// Writes the buffered records. A `flush` with `sync` must follow immediately.
+  /// Writes the buffered records, past the page cache if they are few. A `flush` must follow.
   /// - Returns: whether the write used `O_DIRECT`, and so has already waited for the disk.
-  public func writeForSync() throws(WALError) -> Bool {
-    try guarded { () throws(WALError) in try writePending(syncFollows: true) }
+  public func writeToDisk() throws(WALError) -> Bool {
+    try guarded { () throws(WALError) in try writePending(prefersDirect: true) }
   }
 
   /// Notes in the owner file how far the log was synced, if that is not done yet.
@@ -250,12 +250,12 @@ public final class WriteAheadLog {
 
   /// - Returns: whether everything was written with `O_DIRECT`.
   @discardableResult
-  func writePending(syncFollows: Bool = false) throws(WALError) -> Bool {
+  func writePending(prefersDirect: Bool = false) throws(WALError) -> Bool {
     if buffer.count > written {
       meanWriteBytes += (buffer.count - written - meanWriteBytes) / 8
     }
     do throws(WALError) {
-      if syncFollows, written == 0, try writePendingDirectly() { return true }
+      if prefersDirect, written == 0, try writePendingDirectly() { return true }
       while written < buffer.count {
         let count = min(buffer.count - written, options.unsyncedBytesMax - unsyncedBytes)
         let part = UnsafeRawBufferPointer(rebasing: buffer.bytes[written..<written + count])

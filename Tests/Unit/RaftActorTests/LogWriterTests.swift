@@ -56,6 +56,19 @@ import Testing
     #expect(try reports == [.persisted] && isSynced)
   }
 
+  @Test(arguments: [true, false])
+  func aCommitIndexAvoidsThePageCacheUnlessNothingIsSynced(syncs: Bool) throws {
+    let fixture = try LogFixture()
+    nonisolated(unsafe) let log = try fixture.create()
+    let writer = LogWriter(log: log, segmentsKept: 2, syncs: syncs, executor: executor, host: host)
+    writer.start()
+    let state = HardState(term: 1, vote: 1)
+    writer.inbox.send(LogBatch(sequence: 1, hardState: state, mustSync: false))
+    withExtendedLifetime(writer) { executor.run() }
+    #expect(fixture.disk.directWriteCount == (syncs ? 1 : 0))
+    #expect(log.pendingBytes == 0 && reports == [])
+  }
+
   @Test(arguments: [(MemoryFileSystem.Operation.write, EIO), (.sync, EIO), (.sync, ENOSPC)])
   func anErrorOfTheDiskIsFatal(operation: MemoryFileSystem.Operation, code: Int32) {
     disk.faults[operation] = (1, code)

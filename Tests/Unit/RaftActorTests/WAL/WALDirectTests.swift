@@ -50,7 +50,7 @@ import Testing
     let fixture = try LogFixture()
     let log = try fixture.create()
     log.append(hardState: nil, entries: [LogFixture.entry(1, bytes: 10)])
-    #expect(try log.writeForSync())
+    #expect(try log.writeToDisk())
   }
 
   @Test(arguments: UInt64(1)...8)
@@ -106,8 +106,8 @@ import Testing
     log.append(hardState: nil, entries: [LogFixture.entry(4, bytes: WriteAheadLog.directBytesMax)])
     try log.flush(sync: true)
     #expect(fixture.disk.directWriteCount == 0)
-    #expect(try !log.writeForSync())
+    #expect(try !log.writeToDisk())
     log.append(hardState: nil, entries: [LogFixture.entry(5)])
-    #expect(try log.writeForSync())
+    #expect(try log.writeToDisk())
   }
 }
