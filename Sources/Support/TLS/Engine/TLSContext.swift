@@ -155,11 +155,23 @@ public final class TLSContext: Sendable {
       SSL_CTX_set_default_verify_paths(context)
       return []
     }
+    var areSelfSigned = true
     let roots = try load("certificate authority", bytes, from: file) { root, _ in
-      X509_STORE_add_cert(SSL_CTX_get_cert_store(context), root) == 1
+      // The names do not tell: a CA's new key may be signed by its old one.
+      areSelfSigned = areSelfSigned && X509_self_signed(root, 1) == 1
+      ERR_clear_error()
+      return X509_STORE_add_cert(SSL_CTX_get_cert_store(context), root) == 1
     }
+    if areSelfSigned { omitRoots(context) }
     if role == .server { nameRoots(context) }
     return roots
+  }
+
+  /// In each handshake, OpenSSL would complete the own chain from the trusted CAs, and verify it
+  /// (SSL_CTX_set_mode(3)). That helps only if they include an intermediate. A root is of no use to
+  /// the other end, which has to decode it all the same.
+  private static func omitRoots(_ context: OpaquePointer) {
+    SSL_CTX_ctrl(context, SSL_CTRL_MODE, Int(SSL_MODE_NO_AUTO_CHAIN), nil)
   }
 
   /// Clients with several certificates choose by this list.
