@@ -1,3 +1,5 @@
+internal import Glibc
+
 /// Keeps the secrets in settings out of logs, messages and debug pages.
 ///
 /// Refused and misspelt settings are shown too, so these rules also cover credentials in places
@@ -43,7 +45,8 @@ public enum Secrets {
 
   /// Whether a path is really the content of a key file: PEM, or PEM in base64 as Kubernetes has it.
   public static func hasPrivateKey(_ path: String) -> Bool {
-    path.contains("PRIVATE KEY-----") || path.contains("LS0tLS1CRUdJTi")
+    // This runs for every flag, and `contains` would build a table of each pattern every time.
+    strstr(path, "PRIVATE KEY-----") != nil || strstr(path, "LS0tLS1CRUdJTi") != nil
   }
 
   public static let loginProblem = "an address must not contain a user name or password"

@@ -54,6 +54,12 @@ public final class Histogram: Sendable {
     counts = (0...bounds.count).map { _ in Counter() }
   }
 
+  /// Makes an empty one that shares the other's texts, which are slow to format.
+  init(like other: Histogram) {
+    (bounds, boundTexts) = (other.bounds, other.boundTexts)
+    counts = other.counts.map { _ in Counter() }
+  }
+
   public func observe(_ value: Double) { observe(value, times: 1) }
 
   /// The same value several times: the mean of what was measured in one go.

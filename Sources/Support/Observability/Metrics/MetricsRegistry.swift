@@ -81,7 +81,8 @@ public final class MetricsRegistry: Sendable {
   public func histograms(_ name: String, _ help: String, labels: [String], bounds: [Double])
     -> Labelled<Histogram>
   {
-    let metric = Labelled(labels) { Histogram(bounds: bounds) }
+    let model = Histogram(bounds: bounds)
+    let metric = Labelled(labels) { Histogram(like: model) }
     add(name, help, .histogram, .histograms(metric))
     return metric
   }
