@@ -128,15 +128,16 @@ struct ServerOption: ParsableArguments {
 
   func program() throws -> String {
     if let apus {
-      if apus.contains("/") && !FileSystem.isExecutable(apus) {
-        throw failure("--apus \(apus) cannot be run: \(SystemText.error(errno))")
+      guard apus.contains("/") else { return apus }
+      do { try FileSystem.checkAccess(apus, X_OK) } catch {
+        throw failure("--apus \(apus) cannot be run: \(error.reason)")
       }
       return apus
     }
     let program = Path.join(Files.programDirectory, "apus")
     guard FileSystem.isExecutable(program) else {
       throw failure(
-        "the server program \(program) does not exist; build it with `swift build -c release`, "
+        "the server program \(program) does not exist; build it with `scripts/build`, "
           + "or specify one with --apus")
     }
     return program

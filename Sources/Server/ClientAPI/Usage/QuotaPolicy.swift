@@ -11,7 +11,7 @@ import StoreActor
 /// member has missed a deletion or a raised limit.
 ///
 /// While a prefix is within its limit, a transaction's branch may use the space of single keys that
-/// it deletes or shrinks. Ranges and nested transactions make no room.
+/// it deletes or shrinks. Ranges and nested transactions free no space.
 struct QuotaPolicy: ~Copyable {
   /// This server's writes under one quota.
   final class Lane {
