@@ -23,7 +23,7 @@ import measure_beside
 import measure_failover
 import measure_outages
 import measure_slow
-from figures import Figures
+from figures import NEWEST_ETCD, Figures
 from kit import PROGRAMS, ROOT, Cluster, open_channel
 from kit.load import (
     LARGE_QUOTA,
@@ -348,7 +348,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--rounds", type=int, default=4)
     parser.add_argument("--seconds", type=int, default=3, help="duration of each load")
-    parser.add_argument("--peer", action="append", help="an etcd binary to compare with; can be repeated (default: etcd 3.5 from PyPI)")
+    parser.add_argument("--peer", action="append", help="an etcd binary to compare with; can be repeated (default: the newest in APUS_ETCD, or 3.5 from PyPI)")
     parser.add_argument("--only", action="append", metavar="NAME",
                         help=f"measure only this part ({', '.join(PARTS)}) or workload; can be repeated")
     parser.add_argument("--add", action="store_true",
@@ -365,7 +365,7 @@ def main() -> None:
         parser.error(f"no part or workload: {', '.join(sorted(unknown))}. Workloads: {'; '.join(WORKLOADS)}")
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit[1], limit[1]))
-    peers = {version_of(peer): pathlib.Path(peer) for peer in options.peer or [PROGRAMS["etcd35"]]}
+    peers = {version_of(peer): pathlib.Path(peer) for peer in options.peer or [PROGRAMS[NEWEST_ETCD]]}
     PROGRAMS.update(peers)
     run = Run(options, ["apus", *peers])
     started = time.monotonic()

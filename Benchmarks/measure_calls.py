@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from figures import NEWEST_ETCD
 from kit import BUILD, PROGRAMS, Cluster, protos
 from kit.client import Client, get
 from kit.load import age, cpu_seconds
@@ -95,11 +96,11 @@ def measure_calls(kind: str, tool: pathlib.Path, size: int) -> dict[str, float]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--peer", action="append", type=pathlib.Path, help="an etcd or apus with its client beside it (default: etcd 3.5)")
+    parser.add_argument("--peer", action="append", type=pathlib.Path, help="an etcd or apus with its client beside it (default: the newest etcd)")
     parser.add_argument("--value-size", type=int, default=1000)
     options = parser.parse_args()
     columns = []
-    for program in [BUILD / "apus", *(options.peer or [PROGRAMS["etcd35"]])]:
+    for program in [BUILD / "apus", *(options.peer or [PROGRAMS[NEWEST_ETCD]])]:
         kind = program.name
         PROGRAMS[kind] = program
         columns.append(measure_calls(kind, program.with_name(f"{program.name}ctl"), options.value_size) | measure_starts(kind))

@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from figures import Figures
+from figures import NEWEST_ETCD, Figures
 from kit import Cluster, until
 from kit.certificates import Authority
 from kit.load import at_own_addresses, bench, cpu_seconds
@@ -32,7 +32,7 @@ def row(cluster: Cluster, rate: int, seconds: int) -> Figures:
     def revision() -> int:
         return cluster.members[0].status()["header"]["revision"]
 
-    first = revision()
+    first, at_start = revision(), cpu_seconds(cluster)
     with ThreadPoolExecutor() as pool:
         load = pool.submit(bench, ",".join(cluster.endpoints), "kubernetes", f"--nodes={10 * rate}", f"--duration={seconds + 4}", *cluster.ctl_flags)
         # The handshakes of several hundred connections are left out.
@@ -42,14 +42,17 @@ def row(cluster: Cluster, rate: int, seconds: int) -> Figures:
         used = cpu_seconds(cluster) - before
     report = load.result()
     assert not report["errors"], report
-    return {"CPU per write": f"{used / (rate * seconds) * 1e6:,.0f} µs", "p99": f"{report['results']['txn']['p99'] / 1000:.1f} ms"}
+    in_all = (cpu_seconds(cluster) - at_start) / report["revisions"]
+    return {"CPU per write": f"{used / (rate * seconds) * 1e6:,.0f} µs", "with handshakes": f"{in_all * 1e6:,.0f} µs",
+            "p99": f"{report['results']['txn']['p99'] / 1000:.1f} ms"}
 
 
 def kubernetes(kind: str, seconds: int = SECONDS) -> Figures:
     """Ordinary Kubernetes traffic
 
     `apus-bench kubernetes` runs three API servers against all members, with mutual TLS for clients and peers. Few writes share
-    a Raft round at these rates. The CPU time includes watches and reads. One run of 30 s."""
+    a Raft round at these rates. The CPU time includes watches and reads. "With handshakes" also counts the setup of the
+    558 connections, which real API servers keep for days. One run of 30 s."""
     with tls(asks_clients=True) as settings, at_own_addresses(kind, ctl_flags=settings.pop("access"), **settings) as cluster:
         time.sleep(8)  # New members still prepare their files.
         return {f"{rate} writes/s": row(cluster, rate, seconds) for rate in RATES}
@@ -59,6 +62,6 @@ if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=int, default=SECONDS)
     options = parser.parse_args()
-    for name in ("apus", "etcd35"):
+    for name in ("apus", NEWEST_ETCD):
         for label, cells in kubernetes(name, options.seconds).items():
             print(f"{name}, {label}: " + ", ".join(f"{column} {cell}" for column, cell in cells.items()), flush=True)
