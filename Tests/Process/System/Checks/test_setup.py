@@ -51,3 +51,20 @@ def test_apt_installs_only_what_is_missing_and_may_remove_nothing(tmp_path):
 @pytest.mark.parametrize("minor", [4, 5])
 def test_each_etcd_is_the_release_that_its_name_says(minor):
     assert f"Version: 3.{minor}." in subprocess.check_output([PROGRAMS[f"etcd3{minor}"], "--version"], text=True)
+
+
+def test_the_quick_build_neither_passes_for_a_full_one_nor_replaces_it(tmp_path):
+    for name in ("Package.swift", "Plugins", "Sources", "Tests/Programs", "scripts/support/embed-ui"):
+        (tmp_path / name).mkdir(parents=True)
+    shutil.copy(ROOT / "scripts/build", tmp_path / "scripts")
+    (tmp_path / "scripts/support/install-libraries").symlink_to("/bin/true")
+    (tmp_path / "swift").write_text("""#!/bin/sh
+        [ $1 = build ] || exec echo Swift version 6.3
+        install -D /bin/true .build/release/launcher && echo "compiled $APUS_OPTIMISATION" """)
+    (tmp_path / "swift").chmod(0o755)
+
+    def build(*options):
+        printed = subprocess.check_output([tmp_path / "scripts/build", *options, "launcher"], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, text=True)
+        return re.findall(r"minutes|quick|full", printed)
+
+    assert [build("--quick"), build("--quick"), build(), build("--quick")] == [["minutes", "quick"], [], ["full"], []]
