@@ -27,13 +27,14 @@ public enum ProcessMetrics {
       "Start time of the process since unix epoch in seconds.", kind: .gauge
     ) { start }
     // Counting can be slow, so the first of the two gauges in a scrape leaves its count to the other.
-    let counted = Mutex<Int?>(nil)
+    let counted = Mutex<Double??>(.none)
     for (used, most) in [("process_open_fds", "process_max_fds"), ("os_fd_used", "os_fd_limit")] {
       registry.computed(used, "Number of open file descriptors.", kind: .gauge) {
         counted.withLock { count in
-          if let first = count.take() { return Double(first) }
-          count = openDescriptors()
-          return count.map(Double.init)
+          if let first = count.take() { return first }
+          let fresh = openDescriptors().map(Double.init)
+          count = .some(fresh)
+          return fresh
         }
       }
       registry.computed(most, "Maximum number of open file descriptors.", kind: .gauge) {
