@@ -35,8 +35,8 @@ let inlined = common + releaseFlag("-cross-module-optimization")
   let unoptimised = common
 #endif
 
-/// For modules that do next to nothing in a running member. They take a third of the time to compile
-/// in the quick build of scripts/run.
+/// For modules that do next to nothing in a running member without a backup. They take a fifth of the
+/// time to compile in the quick build of scripts/run (docs/building.md).
 let offPath = optimisation == "quick" ? unoptimised : common
 
 // MARK: - From folders to targets

@@ -2,6 +2,7 @@
 
 import ApusBase
 import ApusCommandKit
+import ApusKeyValueJSON
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
@@ -37,7 +38,7 @@ enum ListCommand {
   private static func line(_ entry: LevelWalk.Entry, countWidth: Int, _ session: Session) -> String
   {
     if session.format == .json {
-      let name = KeyLine.member(entry.isPrefix ? "prefix" : "key", entry.name)
+      let name = EditableJSON.member(entry.isPrefix ? "prefix" : "key", entry.name)
       return JSONValue.object([name, .init("count", .int(entry.count))]).compactText
     }
     let name =

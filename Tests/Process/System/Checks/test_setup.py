@@ -54,17 +54,23 @@ def test_each_etcd_is_the_release_that_its_name_says(minor):
 
 
 def test_the_quick_build_neither_passes_for_a_full_one_nor_replaces_it(tmp_path):
-    for name in ("Package.swift", "Plugins", "Sources", "Tests/Programs", "scripts/support/embed-ui"):
+    for name in ("Package.swift", "Plugins", "Sources", "Tests/Programs", "scripts/support/embed-ui", "packaging"):
         (tmp_path / name).mkdir(parents=True)
     shutil.copy(ROOT / "scripts/build", tmp_path / "scripts")
-    (tmp_path / "scripts/support/install-libraries").symlink_to("/bin/true")
+    for name in ("scripts/support/install-libraries", "packaging/stamp-commit"):
+        (tmp_path / name).symlink_to("/bin/true")
     (tmp_path / "swift").write_text("""#!/bin/sh
         [ $1 = build ] || exec echo Swift version 6.3
-        install -D /bin/true .build/release/launcher && echo "compiled $APUS_OPTIMISATION" """)
+        for program in $APUS_TARGETS; do install -D /bin/true .build/release/$program; done
+        echo "compiled $APUS_OPTIMISATION" """)
     (tmp_path / "swift").chmod(0o755)
 
     def build(*options):
-        printed = subprocess.check_output([tmp_path / "scripts/build", *options, "launcher"], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, text=True)
-        return re.findall(r"minutes|quick|full", printed)
+        printed = subprocess.check_output([tmp_path / "scripts/build", *options], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, text=True)
+        return re.findall(r"minutes|(?<=compiled )\w+", printed)
 
-    assert [build("--quick"), build("--quick"), build(), build("--quick")] == [["minutes", "quick"], [], ["full"], []]
+    assert [build("--quick"), build("--quick"), build("apusutl"), build("--quick")] == [["minutes", "quick"], [], ["minutes", "full"], []]
+    packed = subprocess.run([ROOT / "packaging/link-one-program", tmp_path / "one"], env={"PATH": "/usr/bin:/bin", "APUS_BUILD": tmp_path / ".build/release"},
+                            capture_output=True, text=True, check=False)
+    assert packed.returncode == 1 and "run scripts/build first" in packed.stderr
+    assert [build(), build("--quick"), build()] == [["full"], [], []]
