@@ -96,6 +96,7 @@ def others() -> Iterator[Part]:
     # It needs a folder without a full build. A compiler can fail on just this mix of optimised and unoptimised modules.
     tour = pytest("System", "not extended", "test_smoke.py or test_failover.py or test_demo.py")
     yield check("extended.quick", "rm -rf .build-quick && git clone -q . .build-quick && .build-quick/scripts/build --quick && "
+                'ln -s "$(realpath "${APUS_BUILD:-.build/release}")/apus-bench" .build-quick/.build/release/ && '
                 f"APUS_BUILD=$PWD/.build-quick/.build/release {tour}", 8, ALONE)
     yield check("extended.idle", "APUS_IDLE=10000 " + pytest("System", "not extended", "test_idle_connections"), 1)
     yield check("proxy", "APUS_THROUGH_PROXY=1 " + pytest("Conformance", "not extended"), 3)

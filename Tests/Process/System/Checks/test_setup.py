@@ -61,6 +61,7 @@ def test_the_quick_build_neither_passes_for_a_full_one_nor_replaces_it(tmp_path)
         (tmp_path / name).symlink_to("/bin/true")
     (tmp_path / "swift").write_text("""#!/bin/sh
         [ $1 = build ] || exec echo Swift version 6.3
+        [ ! -e interrupt ] || { rm interrupt; exit 1; }
         for program in $APUS_TARGETS; do install -D /bin/true .build/release/$program; done
         echo "compiled $APUS_OPTIMISATION" """)
     (tmp_path / "swift").chmod(0o755)
@@ -69,8 +70,14 @@ def test_the_quick_build_neither_passes_for_a_full_one_nor_replaces_it(tmp_path)
         printed = subprocess.check_output([tmp_path / "scripts/build", *options], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, text=True)
         return re.findall(r"minutes|(?<=compiled )\w+", printed)
 
+    def is_packable():
+        return subprocess.run([ROOT / "packaging/check-build", tmp_path / ".build/release"], check=False).returncode == 0
+
     assert [build("--quick"), build("--quick"), build("apusutl"), build("--quick")] == [["minutes", "quick"], [], ["minutes", "full"], []]
-    packed = subprocess.run([ROOT / "packaging/link-one-program", tmp_path / "one"], env={"PATH": "/usr/bin:/bin", "APUS_BUILD": tmp_path / ".build/release"},
-                            capture_output=True, text=True, check=False)
-    assert packed.returncode == 1 and "run scripts/build first" in packed.stderr
+    assert not is_packable()
+    (tmp_path / "interrupt").touch()
+    with pytest.raises(subprocess.CalledProcessError):
+        build()
+    assert not is_packable()
     assert [build(), build("--quick"), build()] == [["full"], [], []]
+    assert is_packable()
