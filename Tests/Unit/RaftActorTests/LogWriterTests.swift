@@ -59,6 +59,7 @@ import Testing
   @Test(arguments: [true, false])
   func aCommitIndexAvoidsThePageCacheUnlessNothingIsSynced(syncs: Bool) throws {
     let fixture = try LogFixture()
+    // This writer also runs on the test's thread, so the test may look at its log.
     nonisolated(unsafe) let log = try fixture.create()
     let writer = LogWriter(log: log, segmentsKept: 2, syncs: syncs, executor: executor, host: host)
     writer.start()
