@@ -15,12 +15,10 @@ let common: [SwiftSetting] = [
   .enableUpcomingFeature("InferIsolatedConformances"),
 ]
 
-/// A package that others import may not have unsafe flags, so only scripts/build turns them on. It
-/// sets this to `full` or `quick`.
-let optimisation = Context.environment["APUS_OPTIMISATION"]
-
+/// A package that others import may not have unsafe flags, so only scripts/build turns them on.
 func releaseFlag(_ flag: String) -> [SwiftSetting] {
-  optimisation == nil ? [] : [.unsafeFlags([flag], .when(configuration: .release))]
+  Context.environment["APUS_INLINING"] == nil
+    ? [] : [.unsafeFlags([flag], .when(configuration: .release))]
 }
 
 /// For modules on every request's path: callers in other modules inline their functions
@@ -34,10 +32,6 @@ let inlined = common + releaseFlag("-cross-module-optimization")
   // Debian's Swift 6.2 aborts in UsePrespecialized when an unoptimised module imports an inlined one.
   let unoptimised = common
 #endif
-
-/// For modules that do next to nothing in a running member without a backup. They take a fifth of the
-/// time to compile in the quick build of scripts/run (docs/building.md).
-let offPath = optimisation == "quick" ? unoptimised : common
 
 // MARK: - From folders to targets
 
@@ -138,7 +132,7 @@ let targets: [Target] = [
 
   library("Sources/Support/Base", inlined, imports: "CIntrinsics"),
   library("Sources/Support/EtcdAPI", [.swiftLanguageMode(.v6)], imports: "Base SwiftProtobuf"),
-  library("Sources/Support/YAML", offPath, imports: "CLibYAML"),
+  library("Sources/Support/YAML", imports: "CLibYAML"),
   library("Sources/Support/Compatibility", imports: "Base"),
   library("Sources/Support/Scheduling", inlined, imports: "Base"),
   library("Sources/Actors", inlined, imports: "Base Scheduling CLibUV CResolver"),
@@ -154,17 +148,17 @@ let targets: [Target] = [
   library("Sources/Server/Usage", imports: "Base"),
   library("Sources/StoreActor", inlined, imports:
     "Base EtcdAPI Compatibility Scheduling Actors RaftActor Storage Usage CCrypt SwiftProtobuf"),
-  library("Sources/EtcdClient", offPath, imports:
+  library("Sources/EtcdClient", imports:
     "Base EtcdAPI Actors TLS HTTP CNGHTTP2 SwiftProtobuf Logging"),
-  library("Sources/Server/Backup", offPath, imports:
+  library("Sources/Server/Backup", imports:
     "Base Actors RaftActor Storage StoreActor COpenSSL CZstd CExpat CCurl"),
-  library("Sources/Server/Configuration", offPath, imports:
+  library("Sources/Server/Configuration", imports:
     "Base YAML Compatibility Scheduling Actors TLS Observability COpenSSL"),
-  library("Sources/Server/DataDirectory", offPath, imports:
+  library("Sources/Server/DataDirectory", imports:
     "Base Compatibility Observability RaftActor Storage StoreActor Configuration"),
   library("Sources/Server/PeerTransport", imports:
     "Base Compatibility Scheduling Actors TLS HTTP HTTP1 Observability RaftActor Configuration"),
-  library("Sources/Server/Integrity", offPath, imports: """
+  library("Sources/Server/Integrity", imports: """
     Base EtcdAPI Scheduling Actors HTTP Observability RaftActor Storage StoreActor Configuration
     DataDirectory PeerTransport SwiftProtobuf
     """),
@@ -175,7 +169,7 @@ let targets: [Target] = [
     Configuration DataDirectory PeerTransport Integrity Autopilot
     """),
   library("Sources/Server/Diagnosis", unoptimised, imports: "Base Compatibility Usage"),
-  library("Sources/Server/Profiling", offPath, imports: "Base HTTP CZlib CSampler"),
+  library("Sources/Server/Profiling", imports: "Base HTTP CZlib CSampler"),
   library("Sources/Server/ClientAPI", imports: """
     Base EtcdAPI Compatibility Scheduling Actors TLS HTTP HTTP1 Observability RaftActor Storage
     Usage StoreActor Configuration Diagnosis COpenSSL SwiftProtobuf
@@ -191,25 +185,24 @@ let targets: [Target] = [
     Usage StoreActor EtcdClient Backup Configuration DataDirectory PeerTransport Integrity Autopilot
     Bootstrap Diagnosis ClientAPI WebAPI CProcess SwiftProtobuf
     """),
-  library("Sources/Tools/CommandKit", offPath, imports: "Base Compatibility CCrash"),
-  library("Sources/Tools/KeyValueJSON", imports: "Base EtcdAPI"),
+  library("Sources/Tools/CommandKit", imports: "Base Compatibility CCrash"),
   library("Sources/Tools/Certificates", unoptimised, imports: "Base TLS Configuration"),
   library("Sources/Tools/TCPGateway", unoptimised, imports:
     "Base Actors Observability Configuration CommandKit"),
-  library("Sources/Tools/GRPCProxy", offPath, imports: """
+  library("Sources/Tools/GRPCProxy", imports: """
     Base EtcdAPI Scheduling Actors TLS HTTP HTTP1 Observability EtcdClient Configuration CommandKit
     TCPGateway SwiftProtobuf Logging
     """),
-  library("Sources/Tools/SnapshotCommands", offPath, imports: """
+  library("Sources/Tools/SnapshotCommands", imports: """
     Base Actors Observability RaftActor Storage StoreActor Backup Configuration DataDirectory
     CommandKit
     """),
 
   program("Sources/Server/apus", imports:
     "Base Observability Configuration ClientAPI Member CommandKit TCPGateway GRPCProxy CCrash"),
-  program("Sources/Tools/apusctl", offPath, imports: """
+  program("Sources/Tools/apusctl", imports: """
     Base EtcdAPI Actors TLS HTTP HTTP1 Storage Usage StoreActor EtcdClient Backup Diagnosis
-    CommandKit KeyValueJSON SnapshotCommands CProcess SwiftProtobuf
+    CommandKit SnapshotCommands CProcess SwiftProtobuf
     """),
   program("Sources/Tools/apusutl", imports: """
     Base EtcdAPI Compatibility Actors TLS Observability RaftActor Storage StoreActor Backup

@@ -93,11 +93,6 @@ def others() -> Iterator[Part]:
     # CI has no etcd 3.6 or 3.7, and may lack the file systems for these two files (kit/skips.py).
     skipped = pytest("", "not extended and not alone", " or ".join(["test_store_files.py", "test_mending.py", *RELEASES]))
     yield check("extended.skipped", skipped if RELEASES else f"echo 'SKIPPED etcd 3.6 and 3.7: set APUS_ETCD'; {skipped}", 8, LIGHT)
-    # It needs a folder without a full build. A compiler can fail on just this mix of optimised and unoptimised modules.
-    tour = pytest("System", "not extended", "test_smoke.py or test_failover.py or test_demo.py")
-    yield check("extended.quick", "rm -rf .build-quick && git clone -q . .build-quick && .build-quick/scripts/build --quick && "
-                'ln -s "$(realpath "${APUS_BUILD:-.build/release}")/apus-bench" .build-quick/.build/release/ && '
-                f"APUS_BUILD=$PWD/.build-quick/.build/release {tour}", 8, ALONE)
     yield check("extended.idle", "APUS_IDLE=10000 " + pytest("System", "not extended", "test_idle_connections"), 1)
     yield check("proxy", "APUS_THROUGH_PROXY=1 " + pytest("Conformance", "not extended"), 3)
     yield check("procedures", "scripts/test procedures --full --jobs 2", 3)

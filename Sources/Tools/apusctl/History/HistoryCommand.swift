@@ -2,7 +2,6 @@
 
 import ApusBase
 import ApusCommandKit
-import ApusKeyValueJSON
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
@@ -92,7 +91,7 @@ enum HistoryCommand {
       return session.console.print(
         JSONValue.object([
           .init("revision", .int(pair.modRevision)), .init("version", .int(pair.version)),
-          EditableJSON.member("value", pair.value), .init("changes", .strings(changes)),
+          KeyLine.member("value", pair.value), .init("changes", .strings(changes)),
         ]).compactText)
     }
     let lease = pair.lease == 0 ? "" : ", lease \(Shown.lease(pair.lease))"

@@ -2,7 +2,6 @@
 
 import ApusBase
 import ApusCommandKit
-import ApusKeyValueJSON
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
@@ -38,7 +37,7 @@ enum ListCommand {
   private static func line(_ entry: LevelWalk.Entry, countWidth: Int, _ session: Session) -> String
   {
     if session.format == .json {
-      let name = EditableJSON.member(entry.isPrefix ? "prefix" : "key", entry.name)
+      let name = KeyLine.member(entry.isPrefix ? "prefix" : "key", entry.name)
       return JSONValue.object([name, .init("count", .int(entry.count))]).compactText
     }
     let name =

@@ -2,11 +2,12 @@
 
 import ApusBase
 import ApusCommandKit
-import ApusKeyValueJSON
 import EtcdAPI
 import FoundationEssentials
 
 enum JSONPrinter {
+  private static let pieceBytes = 64 << 10
+
   static func header(_ header: Etcdserverpb_ResponseHeader, hexIDs: Bool = false) -> JSONValue {
     [
       "cluster_id": id(header.clusterID, isHex: hexIDs),
@@ -23,8 +24,37 @@ enum JSONPrinter {
   static func keyValue(_ keyValue: Mvccpb_KeyValue) -> JSONValue {
     var text = Bytes()
     text.reserveCapacity((keyValue.key.count + keyValue.value.count) / 3 * 4 + 128)
-    KeyValueJSON.append(keyValue, to: &text)
+    append(keyValue, to: &text)
     return .verbatim(String(decoding: text, as: UTF8.self))
+  }
+
+  /// A range can have a million of these, so their members are written without a tree of values.
+  private static func append(_ keyValue: Mvccpb_KeyValue, to text: inout Bytes) {
+    let start = text.count
+    func begin(_ name: StaticString) {
+      text.append(literal: text.count == start ? "{\"" : ",\"")
+      text.append(literal: name)
+      text.append(literal: "\":")
+    }
+    func add(_ name: StaticString, _ number: Int64) {
+      guard number != 0 else { return }
+      begin(name)
+      text += String(number).utf8
+    }
+    func add(_ name: StaticString, _ data: Data) {
+      guard !data.isEmpty else { return }
+      begin(name)
+      text.append(literal: "\"")
+      data.withUnsafeBytes { text.append(base64: $0) }
+      text.append(literal: "\"")
+    }
+    add("key", keyValue.key)
+    add("create_revision", keyValue.createRevision)
+    add("mod_revision", keyValue.modRevision)
+    add("version", keyValue.version)
+    add("value", keyValue.value)
+    add("lease", keyValue.lease)
+    text.append(literal: text.count == start ? "{}" : "}")
   }
 
   // MARK: Keys
@@ -44,8 +74,14 @@ enum JSONPrinter {
       return console.print(range(response).goText)
     }
     var text = Bytes("{\"header\":\(header(response.header).goText),\"kvs\":".utf8)
-    KeyValueJSON.append(response.kvs, to: &text) { console.write($0) }
-    if response.more { text.append(literal: ",\"more\":true") }
+    for (index, keyValue) in response.kvs.enumerated() {
+      text.append(literal: index == 0 ? "[" : ",")
+      append(keyValue, to: &text)
+      guard text.count >= pieceBytes else { continue }
+      console.write(text)
+      text.removeAll(keepingCapacity: true)
+    }
+    text.append(literal: response.more ? "],\"more\":true" : "]")
     if response.count != 0 { text += ",\"count\":\(response.count)".utf8 }
     console.write(text + "}\n".utf8)
   }

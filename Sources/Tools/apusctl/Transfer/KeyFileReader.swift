@@ -1,6 +1,5 @@
 import ApusBase
 import ApusCommandKit
-import ApusKeyValueJSON
 import EtcdAPI
 import FoundationEssentials
 
@@ -47,11 +46,11 @@ final class KeyFileReader {
     var line: Int?
     try scanner.object { name throws(CommandFailure) in
       line = line ?? scanner.line
-      let isBase64 = name.hasSuffix(EditableJSON.base64Suffix)
+      let isBase64 = name.hasSuffix(KeyLine.base64Suffix)
       switch name {
-      case "key", "key" + EditableJSON.base64Suffix:
+      case "key", "key" + KeyLine.base64Suffix:
         try set(&fields.key, "key", to: data(isBase64: isBase64))
-      case "value", "value" + EditableJSON.base64Suffix:
+      case "value", "value" + KeyLine.base64Suffix:
         try set(&fields.value, "value", to: data(isBase64: isBase64))
       case "lease":
         guard let id = UInt64(try scanner.string(), radix: 16) else {

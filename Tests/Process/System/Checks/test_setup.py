@@ -51,33 +51,3 @@ def test_apt_installs_only_what_is_missing_and_may_remove_nothing(tmp_path):
 @pytest.mark.parametrize("minor", [4, 5])
 def test_each_etcd_is_the_release_that_its_name_says(minor):
     assert f"Version: 3.{minor}." in subprocess.check_output([PROGRAMS[f"etcd3{minor}"], "--version"], text=True)
-
-
-def test_the_quick_build_neither_passes_for_a_full_one_nor_replaces_it(tmp_path):
-    for name in ("Package.swift", "Plugins", "Sources", "Tests/Programs", "scripts/support/embed-ui", "packaging"):
-        (tmp_path / name).mkdir(parents=True)
-    shutil.copy(ROOT / "scripts/build", tmp_path / "scripts")
-    for name in ("scripts/support/install-libraries", "packaging/stamp-commit"):
-        (tmp_path / name).symlink_to("/bin/true")
-    (tmp_path / "swift").write_text("""#!/bin/sh
-        [ $1 = build ] || exec echo Swift version 6.3
-        [ ! -e interrupt ] || { rm interrupt; exit 1; }
-        for program in $APUS_TARGETS; do install -D /bin/true .build/release/$program; done
-        echo "compiled $APUS_OPTIMISATION" """)
-    (tmp_path / "swift").chmod(0o755)
-
-    def build(*options):
-        printed = subprocess.check_output([tmp_path / "scripts/build", *options], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, text=True)
-        return re.findall(r"minutes|(?<=compiled )\w+", printed)
-
-    def is_packable():
-        return subprocess.run([ROOT / "packaging/check-build", tmp_path / ".build/release"], check=False).returncode == 0
-
-    assert [build("--quick"), build("--quick"), build("apusutl"), build("--quick")] == [["minutes", "quick"], [], ["minutes", "full"], []]
-    assert not is_packable()
-    (tmp_path / "interrupt").touch()
-    with pytest.raises(subprocess.CalledProcessError):
-        build()
-    assert not is_packable()
-    assert [build(), build("--quick"), build()] == [["full"], [], []]
-    assert is_packable()
