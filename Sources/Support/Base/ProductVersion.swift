@@ -1,7 +1,7 @@
 /// The versions this program reports.
 public enum ProductVersion {
   /// The release. `packaging/version` sets it, and reads it for the packages.
-  public static let apus = "0.7.0"
+  public static let apus = "0.8.0"
   /// The commit from which the program was built, or "none".
   static let commit = String(commitStamp().drop { $0 != ":" }.dropFirst().prefix { $0 != " " })
 
