@@ -307,8 +307,10 @@ final class Services {
   /// clients that there is no leader, which would make Kubernetes list all its objects again.
   private var isElectionYoung: Bool { leaderlessTicks < pipeline.member.settings.electionTicks }
 
-  private func endWaitForLeader() {
-    for call in exchange(&awaitingLeader, with: []) {
+  private func endWaitForLeader(where ends: (Call) -> Bool = { _ in true }) {
+    let ending = awaitingLeader.filter(ends)
+    awaitingLeader.removeAll(where: ends)
+    for call in ending {
       call.isParked = false
       if pipeline.member.leader == 0 { call.fail(.noLeader) } else { serveBehind(call) }
     }
@@ -331,11 +333,14 @@ final class Services {
     if ticks % 5 == 0 { pipeline.pending.endOverdue() }
     watch.tick()
     leaderlessTicks = pipeline.member.leader == 0 ? leaderlessTicks + 1 : 0
-    if !isElectionYoung { endWaitForLeader() }
+    // A stream that has just come from a dead member gets as long as those that were open here.
+    // etcd admits it too, because it notices the loss of its leader only after a timeout.
+    if !isElectionYoung { endWaitForLeader(where: { !$0.method.isStream }) }
     // New calls that need a leader are refused meanwhile, so not every tick has to look for them.
     if leaderlessTicks > 0,
       leaderlessTicks.isMultiple(of: 3 * pipeline.member.settings.electionTicks)
     {
+      endWaitForLeader()
       watch.endLeaderless()
       lease.endLeaderless()
       concurrency.endLeaderlessObservers()

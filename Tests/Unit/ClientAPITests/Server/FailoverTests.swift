@@ -36,4 +36,16 @@ import Testing
     #expect(client.error == (ticks == 10 ? "etcdserver: no leader" : nil))
     #expect(try server.takeProposals().count == (ticks == 10 ? 0 : 1))
   }
+
+  @Test(arguments: [29, 30], [APIMethod.watch, .leaseKeepAlive, .observe])
+  func aNewStreamWaitsForALeaderAsLongAsAnOpenOne(ticks: Int, method: APIMethod) throws {
+    let server = try TestServer()
+    server.receive(.softState(.init(role: .follower, leader: 0, term: 3)))
+    let empty = Etcdserverpb_WatchRequest()
+    let client = try server.call(method, empty, fields: [HTTPField("hasleader", "true")]).client
+    for _ in 0..<ticks { server.receive(.tick) }
+    #expect(client.messages.isEmpty)
+    server.receive(.softState(.init(role: .follower, leader: 2, term: 3)))
+    #expect(client.error == (ticks == 30 ? "etcdserver: no leader" : nil))
+  }
 }
