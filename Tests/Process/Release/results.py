@@ -9,6 +9,8 @@ import time
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from kit.skips import NOT_ON_ETCD
+
 OK, EXCEPTION, INCOMPLETE, INTERRUPTED, FAILED = "ok", "exception", "incomplete", "interrupted", "FAILED"
 # The skipped tests of pytest, the fault runs that proved nothing or missed a crash point, and the places that were too noisy.
 OMISSIONS = re.compile(r"^(?:SKIPPED |void: |  hit .*, not: |seed \d+: not judged).*", re.MULTILINE)
@@ -38,7 +40,8 @@ class Result:
 
 def judge(exit_code: int, output: str) -> tuple[str, list[str]]:
     """Returns the outcome, and the lines of the output that qualify it."""
-    omissions, exceptions = OMISSIONS.findall(output), EXCEPTIONS.findall(output)
+    omissions = [line for line in OMISSIONS.findall(output) if not line.endswith(tuple(NOT_ON_ETCD))]
+    exceptions = EXCEPTIONS.findall(output)
     return FAILED if exit_code else INCOMPLETE if omissions else EXCEPTION if exceptions else OK, omissions + exceptions
 
 

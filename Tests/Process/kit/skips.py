@@ -5,11 +5,15 @@ import re
 
 import pytest
 
-ALLOWED = [
-    # The case does not exist on etcd.
+# The case does not exist on that etcd, so no machine could run it.
+NOT_ON_ETCD = [
     "etcd leaves the second message unread",
     "RangeStream came with etcd 3.7",
     "this etcd allows only one learner",
+    "v3 discovery came with etcd 3.6",
+]
+ALLOWED = [
+    *NOT_ON_ETCD,
     # `scripts/test release` runs it.
     "a measurement: APUS_IDLE",
     # Another conformance test has failed, or was not selected.

@@ -102,6 +102,10 @@ def test_the_summary_says_what_was_no_plain_pass(clone, line, ending, code, outc
     assert f" {outcome}, " in summary and line in summary
 
 
+def test_a_case_that_an_etcd_lacks_leaves_a_part_complete(clone):
+    assert clone.release([part("a", "echo 'SKIPPED [1] test_registry.py:43: v3 discovery came with etcd 3.6'")]) == (0, ["a"])
+
+
 def test_the_logs_of_a_failure_outlast_a_rerun(clone):
     writes = 'mkdir "$APUS_LOGS"; echo member >"$APUS_LOGS/m1.log"; echo host >"$TMPDIR/n1.journal"; echo data >"$TMPDIR/db"'
     clone.release([part("a", f"{writes}; echo first; false")])
