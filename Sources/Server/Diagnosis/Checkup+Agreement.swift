@@ -80,7 +80,7 @@ extension Checkup {
     if !others.isEmpty {
       outcome.unseen.append(
         "whether the keys, users and roles of \(others.labels) are those of the other members; "
-          + "apusctl member verify compares the keys")
+          + "apusctl member verify NAME compares the keys")
     }
   }
 }

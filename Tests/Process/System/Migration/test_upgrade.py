@@ -1,5 +1,6 @@
 """A rolling upgrade under load from an earlier release."""
 
+import itertools
 import json
 import os
 import pathlib
@@ -30,13 +31,13 @@ def previous():
 
 
 @pytest.mark.extended
-def test_a_rolling_upgrade_loses_nothing(previous, monkeypatch):
+def test_a_rolling_upgrade_and_the_way_back_lose_nothing(previous, monkeypatch):
     current = PROGRAMS["apus"]
     monkeypatch.setitem(PROGRAMS, "apus", previous)
     with Cluster(flags=["--snapshot-count", "20"]) as cluster, Writer(cluster, pause=0.02, sizes=SIZES) as writer:
-        monkeypatch.setitem(PROGRAMS, "apus", current)
-        # The second round restarts each member on the directory that the new release has written.
-        for number, member in enumerate(cluster.members * 2):
+        # The later rounds start both releases on the directories that the new one has written.
+        for number, (program, member) in enumerate(itertools.product([current, current, previous], cluster.members)):
+            monkeypatch.setitem(PROGRAMS, "apus", program)
             writer.wait_for(20)
             member.kill() if number % 2 else member.stop()
             writer.wait_for(20)
