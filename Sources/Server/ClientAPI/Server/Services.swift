@@ -335,7 +335,7 @@ final class Services {
     leaderlessTicks = pipeline.member.leader == 0 ? leaderlessTicks + 1 : 0
     // A stream that has just come from a dead member gets as long as those that were open here.
     // etcd admits it too, because it notices the loss of its leader only after a timeout.
-    if !isElectionYoung { endWaitForLeader(where: { !$0.method.isStream }) }
+    if !isElectionYoung { endWaitForLeader(where: { isShuttingDown || !$0.method.isStream }) }
     // New calls that need a leader are refused meanwhile, so not every tick has to look for them.
     if leaderlessTicks > 0,
       leaderlessTicks.isMultiple(of: 3 * pipeline.member.settings.electionTicks)

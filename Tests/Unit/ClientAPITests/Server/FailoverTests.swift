@@ -48,4 +48,15 @@ import Testing
     server.receive(.softState(.init(role: .follower, leader: 2, term: 3)))
     #expect(client.error == (ticks == 30 ? "etcdserver: no leader" : nil))
   }
+
+  @Test(arguments: [APIMethod.observe, .snapshot])
+  func aShutdownEndsTheLongerWaitOfAStream(method: APIMethod) throws {
+    let server = try TestServer()
+    server.receive(.softState(.init(role: .follower, leader: 0, term: 3)))
+    let empty = Etcdserverpb_SnapshotRequest()
+    let client = try server.call(method, empty, fields: [HTTPField("hasleader", "true")]).client
+    server.receive(.shutdown)
+    for _ in 0..<10 { server.receive(.tick) }
+    #expect(client.error == "etcdserver: no leader")
+  }
 }
